@@ -158,11 +158,10 @@ export class CacheWatcher {
     this.#queue = taken === queue.length ? [] : queue.slice(taken);
   }
 
-  /** Ends the watch with an optional last frame. Frames still queued because of backpressure are dropped. */
+  /** Ends the watch with an optional last frame. Frames that still wait for the client or for the initial objects are dropped. */
   end(last?: Buffer): void {
     if (this.#ended) return;
-    this.#starting = false;
-    if (!this.#output.writableNeedDrain) this.flush();
+    this.flush();
     if (last !== undefined) this.#output.write(last);
     this.#output.end();
     this.#finish();

@@ -277,6 +277,17 @@ await t.test('a watch scoped to a namespace or name sees no other objects', asyn
   );
 });
 
+await t.test('a watch that ends before its initial objects are written sends no later event', async (t) => {
+  const cache = newCache();
+  cache.replace([], 1);
+  const output = new PassThrough();
+  const watcher = new CacheWatcher({ output });
+  cache.watch(watcher, { namespace: '' }, 1);
+  cache.put(`${prefix}a/late`, pod('a', 'late'), 2);
+  watcher.end();
+  t.strictSame(await output.toArray(), [], 'the client would resume after that event, and miss the objects');
+});
+
 await t.test('events that arrive during the initial list are sent after it', async (t) => {
   const cache = newCache();
   const items = Array.from({ length: 500 }, (_, i) => ({
