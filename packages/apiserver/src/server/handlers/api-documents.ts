@@ -1,5 +1,6 @@
 /** Serves the discovery and OpenAPI documents. The large ones are built on first request and cached as bytes. */
 import { createHash } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   aggregatedDiscoveryDocument,
   apiGroupDocument,
@@ -156,7 +157,7 @@ export class ApiDocuments {
       let hash = this.#options.version;
       for (const resource of own) {
         hash = hashOf(hash + JSON.stringify(resource));
-        yield;
+        if (resource.schema !== undefined) yield nextTurn();
       }
       documents.push({ path, hash });
     }

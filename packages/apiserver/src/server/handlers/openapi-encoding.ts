@@ -1,5 +1,6 @@
 /** Encodes an OpenAPI document from one part per resource, so that other requests run in between. It can be tens of megabytes. */
 import { createHash } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { JsonObject } from '@naru/api';
 import type { Steps } from '../../long-work/time-slicer.ts';
 import {
@@ -62,7 +63,8 @@ export function* encodeOpenApi(parts: Iterable<JsonObject>, format: Format): Ste
     for (const [name, value] of Object.entries(own as JsonObject)) paths.set(name, format.entry('paths', name, value));
     for (const [name, value] of Object.entries(format.definitionsOf(part) as JsonObject))
       if (!definitions.has(name)) definitions.set(name, format.entry('definitions', name, value));
-    yield;
+    // The next resource alone may take longer than a slice.
+    yield nextTurn();
   }
   return yield* concatenate(format.join(head ?? {}, sortedByName(paths), sortedByName(definitions)));
 }
