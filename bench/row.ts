@@ -19,6 +19,16 @@ export interface Row {
   readonly aim?: Target;
 }
 
+/** Replaces a row's targets, which refer to etcd or kube-apiserver. */
+export function noSlower({ must, aim: _aim, ...row }: Row): Row {
+  return must === undefined || !('ratio' in must) ? row : { ...row, must: { kind: must.kind, ratio: 1 } };
+}
+
+/** Stands in for a measurement that this machine cannot make. */
+export function notMeasured(work: string, reason: string): Row {
+  return { work: `${work}: not measured, ${reason}`, unit: '', ours: Number.NaN };
+}
+
 function reaches({ ours, theirs = Number.NaN }: Row, target: Target): boolean {
   switch (target.kind) {
     case 'at least':

@@ -5,21 +5,29 @@ import { ProcessCluster } from '@naru/testkit';
 import { LimitedCluster, secrets } from '../../test/robustness/limited-cluster.ts';
 import { MemoryCgroup, whyNoMemoryCgroup } from '../../test/robustness/memory-cgroup.ts';
 import { print } from '../machine.ts';
-import type { Row } from '../row.ts';
+import { notMeasured, type Row } from '../row.ts';
 
 interface Options {
   readonly root: string;
   readonly portBase: number;
 }
 
-const shapes = [
-  { name: 'compact in 512 MiB', limitMib: 512, flags: ['--compact', '--nodes=1'] },
-  { name: 'default in 1 GiB', limitMib: 1024, flags: [] },
-] as const;
+interface Shape {
+  readonly name: string;
+  readonly limitMib: number;
+  readonly flags: readonly string[];
+  readonly secretsMin: number;
+}
 
-async function fillAndRestart({ limitMib, flags }: (typeof shapes)[number], options: Options) {
-  const obstacle = whyNoMemoryCgroup();
-  if (obstacle !== false) throw new Error(obstacle);
+export const compactShape: Shape = {
+  name: 'compact in 512 MiB',
+  limitMib: 512,
+  flags: ['--compact', '--nodes=1'],
+  secretsMin: 489,
+};
+const defaultShape: Shape = { name: 'default in 1 GiB', limitMib: 1024, flags: [], secretsMin: 400 };
+
+async function fillAndRestart({ limitMib, flags }: Shape, options: Options) {
   await using cgroup = new MemoryCgroup(limitMib);
   await using cluster = await ProcessCluster.create(options);
   const api = new LimitedCluster(cluster, cgroup);
@@ -36,14 +44,16 @@ async function fillAndRestart({ limitMib, flags }: (typeof shapes)[number], opti
 }
 
 /** How many large Secrets a cluster accepts within a memory limit, and still lists after a restart. */
-export async function measureSecrets(options: Options): Promise<readonly Row[]> {
+export async function measureSecrets(options: Options, shapes = [compactShape, defaultShape]): Promise<readonly Row[]> {
+  const obstacle = whyNoMemoryCgroup();
+  if (obstacle !== false) return [notMeasured(`${secrets.name} that fit`, obstacle)];
   // Bundling must not count against the limits.
   await makeBundles(options.root, () => undefined);
   const rows: Row[] = [];
   for (const shape of shapes) {
     const work = `${secrets.name} that fit: ${shape.name}`;
     print(`measuring ${work}`);
-    const row = { work, unit: 'Secrets', must: { kind: 'above', bound: 400 } } as const;
+    const row = { work, unit: 'Secrets', must: { kind: 'above', bound: shape.secretsMin } } as const;
     try {
       const { created, fillMib, restartMib } = await fillAndRestart(shape, options);
       rows.push(

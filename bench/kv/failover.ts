@@ -57,6 +57,7 @@ export async function measureFailover(effort: Effort): Promise<readonly Row[]> {
       unit: 'ms',
       ours: percentile(ours, 50),
       theirs: percentile(etcd, 50),
+      must: { kind: 'at most', ratio: 0.04 },
     },
     {
       work: `write outage after kill -9 of the leader, max of ${effort.kills}`,

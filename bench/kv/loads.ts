@@ -50,17 +50,29 @@ export interface Clusters {
   readonly theirs: StoreCluster;
 }
 
-function throughput(work: string, unit: string, figures: Figures, must: number, aim: number): readonly Row[] {
+/** Targets as multiples of the other side's rate, and of its p99. */
+interface Ratios {
+  readonly must: number;
+  readonly aim?: number;
+  readonly p99?: number;
+}
+
+function throughput(work: string, unit: string, figures: Figures, { must, aim, p99 }: Ratios): readonly Row[] {
   return [
     {
       work,
       unit,
       ...(figures['perSecond'] ?? none),
       must: { kind: 'at least', ratio: must },
-      aim: { kind: 'at least', ratio: aim },
+      ...(aim !== undefined && { aim: { kind: 'at least', ratio: aim } }),
     },
     { work: '  latency p50', unit: 'ms', ...(figures['p50Ms'] ?? none) },
-    { work: '  latency p99', unit: 'ms', ...(figures['p99Ms'] ?? none) },
+    {
+      work: '  latency p99',
+      unit: 'ms',
+      ...(figures['p99Ms'] ?? none),
+      ...(p99 !== undefined && { must: { kind: 'at most', ratio: p99 } }),
+    },
     { work: '  CPU, all members', unit: 'µs/op', ...(figures['cpuMicros'] ?? none) },
   ];
 }
@@ -104,9 +116,15 @@ type Measure = (clusters: Clusters, effort: Effort) => Promise<readonly Row[]>;
 /** The measurements on two running clusters, by name. */
 export const loads = {
   'put-64': async (clusters, effort) =>
-    throughput('put 256 B, JSON, 64 connections', '/s', await compare(clusters, effort, wrkLoad('put', 64)), 1.5, 2),
+    throughput('put 256 B, JSON, 64 connections', '/s', await compare(clusters, effort, wrkLoad('put', 64)), {
+      must: 1.5,
+      aim: 2,
+    }),
   'put-256': async (clusters, effort) =>
-    throughput('put 256 B, JSON, 256 connections', '/s', await compare(clusters, effort, wrkLoad('put', 256)), 1, 2),
+    throughput('put 256 B, JSON, 256 connections', '/s', await compare(clusters, effort, wrkLoad('put', 256)), {
+      must: 1,
+      aim: 2,
+    }),
   'put-1': async (clusters, effort) => {
     const figures = await compare(clusters, effort, wrkLoad('put', 1));
     return [
@@ -132,32 +150,28 @@ export const loads = {
       'put 256 B, gRPC, 4 connections x 16 calls',
       '/s',
       await compare(clusters, effort, putLoad({ connections: 4, inflight: 16, keyBytes: 16, valueBytes: 256 })),
-      0.7,
-      1.2,
+      { must: 1.2, p99: 1 },
     ),
   'grpc-perf': async (clusters, effort) =>
     throughput(
       'put 1 KiB, gRPC, 50 connections (check perf)',
       '/s',
       await compare(clusters, effort, putLoad({ connections: 50, inflight: 1, keyBytes: 256, valueBytes: 1024 })),
-      0.7,
-      1.2,
+      { must: 0.7, aim: 1.2 },
     ),
   range: async (clusters, effort) =>
     throughput(
       'linearizable range of one key, JSON, 64 connections',
       '/s',
       await compareReads(clusters, effort, 1, 256),
-      0.3,
-      1,
+      { must: 0.3, aim: 1 },
     ),
   'range-large': async (clusters, effort) =>
     throughput(
       'linearizable range of one of 1,000 keys of 4 KiB',
       '/s',
       await compareReads(clusters, effort, 1000, 4096),
-      0.3,
-      1,
+      { must: 0.3, aim: 1 },
     ),
   watch: async (clusters, effort) => {
     const figures = await compare(clusters, effort, watchLoad);

@@ -7,7 +7,7 @@ import { efforts as storeEfforts } from '../kv/bench.ts';
 import { loads } from '../kv/loads.ts';
 import { startStoreCluster } from '../kv/store-cluster.ts';
 import { print } from '../machine.ts';
-import type { Row } from '../row.ts';
+import { noSlower, type Row } from '../row.ts';
 
 const LAST_RELEASE = 'eb81d06e';
 
@@ -39,11 +39,6 @@ const measurements: Readonly<Record<string, Measure>> = {
   },
 };
 const names = Object.keys(measurements);
-
-/** Replaces a row's targets, which refer to etcd or kube-apiserver. */
-function noSlower({ must, aim: _aim, ...row }: Row): Row {
-  return must === undefined || !('ratio' in must) ? row : { ...row, must: { kind: must.kind, ratio: 1 } };
-}
 
 export const regressionBench: Bench = {
   names,

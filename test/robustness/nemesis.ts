@@ -89,11 +89,16 @@ async function corruptLog(context: NemesisContext): Promise<void> {
   await eventually(async () => await revisionAt(cluster, member));
   await cluster.stopMember(member, 'SIGKILL');
   const directory = join(member.dataDir, 'member', 'wal');
-  const segment = join(directory, (await readdir(directory)).toSorted()[0] ?? '');
+  // A restart may not need the earlier segments.
+  const segment = join(
+    directory,
+    (await readdir(directory)).toSorted().findLast((name) => name.endsWith('.wal')) ?? '',
+  );
   const bytes = await readFile(segment);
-  const record = recordAt(bytes, 0);
-  // The second record, which is never the last one: damage to the last one is treated as a torn write.
-  const offset = random.integer(record?.end ?? 0, (recordAt(bytes, record?.end ?? 0)?.end ?? 0) - 1);
+  const firstEnd = recordAt(bytes, 0)?.end ?? 0;
+  const secondEnd = recordAt(bytes, firstEnd)?.end ?? bytes.length;
+  // The second record, unless it is the last one, where damage is treated as a torn write.
+  const offset = recordAt(bytes, secondEnd) === undefined ? 0 : random.integer(firstEnd, secondEnd - 1);
   bytes.writeUInt8(bytes.readUInt8(offset) ^ 1, offset);
   await writeFile(segment, bytes);
   startDamaged(cluster, member);

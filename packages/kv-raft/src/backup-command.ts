@@ -2,7 +2,8 @@ import { helpText, parseFlags, UsageError, type FlagTable } from '@naru/componen
 import { checkPasswords } from './backup/password-check.ts';
 import { readSnapshotFile, writeEtcdSnapshot, writeKvRaftSnapshot } from './backup/snapshot-files.ts';
 import { readStoppedCluster } from './backup/stopped-cluster.ts';
-import { bumpedRevision, scratchArchive, type StoreState } from './backup/store-state.ts';
+import { bumpedRevision, type StoreState } from './backup/store-state.ts';
+import { VersionArchive } from './mvcc/version-archive.ts';
 import { snapshotFlags } from './snapshot-flags.ts';
 
 const BUMP_REVISION_DEFAULT = 1_000_000_000;
@@ -50,7 +51,7 @@ export async function backupCommand(argv: readonly string[], print: (line: strin
           state: await readSnapshotFile(snapshot, {
             skipHashCheck,
             keepHistory: !isForEtcd,
-            archive: scratchArchive(),
+            archive: new VersionArchive(),
           }),
           source: snapshot,
           warnings: [],

@@ -2,6 +2,7 @@
  * The interface between consensus and the store. The server proposes opaque commands and requests linearizable reads, and the
  * state machine applies committed commands. Neither side depends on the other's internals.
  */
+import type { ByteSource, StoredBytes } from './codec/extent.ts';
 
 /** A member's view of its cluster. IDs are bigints here, and decimal strings in JSON. */
 export interface ConsensusStatus {
@@ -56,6 +57,26 @@ export interface CommandEntry {
   readonly term: number;
   /** An immutable view that pins a larger buffer. Copy any bytes that are retained. */
   readonly data: Uint8Array;
+  /** The log entry that `data` is a view of, and its place in the WAL. */
+  readonly stored?: StoredBytes;
+}
+
+export interface Snapshot {
+  readonly index: number;
+  readonly chunks: AsyncIterable<Uint8Array>;
+  /** Tells the state machine where it can read the chunks back, so that it releases older files. */
+  readonly onSaved?: (source: ByteSource) => void;
+}
+
+/** Keeps room on the members' disks for deletes and snapshots. */
+export interface DiskQuota {
+  /** Reserves room for a write until `finish`. It may wait for room, and resolves with `busy` if that takes too long. */
+  admit(bytes: number): Promise<'admitted' | 'full' | 'busy'>;
+  finish(bytes: number): void;
+  /** Whether a quorum has enough room to accept writes again. */
+  hasRoom(): Promise<boolean>;
+  /** Called repeatedly while the disk is so full that all members must refuse writes. */
+  onFull: () => void;
 }
 
 export interface SnapshotOptions {
@@ -69,10 +90,12 @@ export interface StateMachine<R> {
   apply(entries: readonly CommandEntry[]): readonly R[];
   /** Index of the last applied command; restored together with the data. */
   readonly appliedIndex: number;
+  /** An upper estimate of a snapshot's size. Default 0. */
+  readonly sizeBytes?: number;
   /** Pins the current state and streams it, in chunks of at most 1 MiB, while later commands are applied. */
-  snapshot(options?: SnapshotOptions): { readonly index: number; readonly chunks: AsyncIterable<Uint8Array> };
-  /** Replaces the whole state with a streamed snapshot. On failure the old state is kept. */
-  restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
+  snapshot(options?: SnapshotOptions): Snapshot;
+  /** Replaces the whole state with a streamed snapshot, which `source` can read back. On failure the old state is kept. */
+  restore(chunks: AsyncIterable<Uint8Array>, source?: ByteSource): Promise<void>;
   /**
    * Called with the term when this member becomes leader, and with undefined when it steps down. Only a leader expires leases.
    */
@@ -109,6 +132,8 @@ export interface Consensus<R> extends AsyncDisposable {
   /** Whether this member has applied the removal of member `id`. */
   wasRemoved?(id: bigint): boolean;
   readonly isLeader: boolean;
+  /** Absent if the member has no files. */
+  readonly diskQuota?: DiskQuota;
   /** Rejects on a fatal error, such as a disk failure or a corrupt log, or with MemberRemovedError when the member is removed. */
   readonly failed: Promise<never>;
 }

@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import {
   DynamicTls,
   UsageError,
@@ -8,14 +7,13 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import type { JwtOptions } from './auth-token-flag.ts';
-import { ScratchFile } from './disk/scratch-file.ts';
 import type { Member } from './driver/member.ts';
 import { openMember, type OpenMemberOptions } from './driver/open-member.ts';
 import { QUOTA_BACKEND_BYTES_DEFAULT, quotaWithinHeap } from './heap-quota.ts';
 import { fetchHash } from './peer/cluster-client.ts';
 import { HttpDiscovery } from './peer/http-discovery.ts';
 import { HttpTransport } from './peer/http-transport.ts';
-import { EntryArchive } from './raft/entry-archive.ts';
+import { KEPT_BYTES_MAX } from './raft/entry-archive.ts';
 import type { CorruptionCheckOptions } from './server/corruption-checker.ts';
 import { SignedTokens } from './server/signed-tokens.ts';
 import { hashForPeer } from './state-machine/key-space-hash.ts';
@@ -33,6 +31,7 @@ export interface KvRaftOptions extends Omit<
   | 'startConsensus'
   | 'transferLeadership'
   | 'scratchPath'
+  | 'keepsValuesOnDisk'
   | 'signedTokens'
   | 'corruptionCheck'
   | 'clock'
@@ -51,7 +50,7 @@ export interface KvRaftOptions extends Omit<
     | 'snapshotCount'
     | 'strictReconfigCheck'
   >;
-  /** Size of the latest log entries that stay in memory. Default: 32 MiB. */
+  /** Size of the latest log entries that stay in memory. Default: 4 MiB. */
   readonly logCacheBytes?: number;
   readonly listenPeerUrls: readonly string[];
   readonly advertisePeerUrls: readonly string[];
@@ -72,7 +71,7 @@ export interface RunningKvRaft extends Component {
 export async function start(options: KvRaftOptions, environment: Environment): Promise<RunningKvRaft> {
   const { clock, random, logger, signal } = environment;
   const { jwt, corruptionCheck, electionTimeoutMs } = options;
-  const { dataDir } = options.member;
+  const { dataDir, disk } = options.member;
   const [tls, peerTls] = [DynamicTls.of(options.tls ?? {}), DynamicTls.of(options.peerTls ?? {})];
   const peerPort = {
     listenUrls: options.listenPeerUrls,
@@ -82,13 +81,13 @@ export async function start(options: KvRaftOptions, environment: Environment): P
   await using stack = new AsyncDisposableStack();
   const stop = stack.adopt(new AbortController(), (controller) => controller.abort());
   for (const each of [tls, peerTls]) void each.follow(environment, stop.signal);
-  const logScratch = stack.use(new ScratchFile(join(dataDir, 'member', 'log-scratch'), logger));
+  const keepsValuesOnDisk = disk === undefined || disk.openReader !== undefined;
   let member: Member<CommandResult> | undefined;
   const server = await Server.start({
     ...options,
     tls,
     quotaHeapBytes: heapQuota(options.quotaBackendBytes, logger),
-    scratchPath: join(dataDir, 'member', 'scratch'),
+    keepsValuesOnDisk,
     signedTokens: jwt && new SignedTokens({ ...jwt, nowSeconds: () => clock.now() / 1000 }),
     corruptionCheck: corruptionCheck && {
       ...corruptionCheck,
@@ -99,7 +98,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
         ...options.member,
         electionTimeoutMs,
         stateMachine,
-        entryArchive: new EntryArchive(logScratch, { keptBytesMax: options.logCacheBytes }),
+        logCacheBytes: keepsValuesOnDisk ? (options.logCacheBytes ?? KEPT_BYTES_MAX) : Infinity,
         discovery: new HttpDiscovery(peerPort),
         transport: (ids) =>
           new HttpTransport({

@@ -12,7 +12,6 @@ import {
 } from '@naru/component';
 import type { FastifyInstance } from 'fastify';
 import { MemberRemovedError, type Consensus } from './consensus.ts';
-import { ScratchFile } from './disk/scratch-file.ts';
 import { LazyGrpcServer } from './grpc/lazy-grpc-server.ts';
 import { VersionArchive } from './mvcc/version-archive.ts';
 import type { Version } from './mvcc/version.ts';
@@ -49,7 +48,9 @@ export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly requestTimeoutMs?: number;
   /** Idle time after which a simple token expires. Default: 5 minutes. */
   readonly authTokenTtlMs?: number;
-  /** Path of the scratch file that holds large values and superseded versions until they are compacted. Default: they stay in memory. */
+  /** Whether large values and superseded versions are read from the consensus module's files. Default: they stay on the heap. */
+  readonly keepsValuesOnDisk?: boolean;
+  /** The earlier way to set `keepsValuesOnDisk`. No file is created there. */
   readonly scratchPath?: string;
   /** Called when an idle member can return memory that a compaction freed. Default: nothing is collected. */
   readonly collectGarbage?: () => void;
@@ -135,9 +136,14 @@ export class Server implements Component {
   /** Starts the member and resolves when it is listening. It may not know a leader yet. */
   static async start(options: ServerOptions): Promise<Server> {
     const clock = options.clock ?? systemClock;
-    const { authTokenTtlMs, scratchPath, collectGarbage, logger } = options;
-    const newArchive =
-      scratchPath === undefined ? undefined : () => new VersionArchive(new ScratchFile(scratchPath, logger));
+    const {
+      authTokenTtlMs,
+      scratchPath,
+      keepsValuesOnDisk = scratchPath !== undefined,
+      collectGarbage,
+      logger,
+    } = options;
+    const newArchive = keepsValuesOnDisk ? () => new VersionArchive() : undefined;
     const replica = new Replica(clock, { authTokenTtlMs, newArchive, collectGarbage });
     if (options.onChanged !== undefined) replica.onChanged = options.onChanged;
     let services: Services | undefined;
@@ -198,7 +204,8 @@ export class Server implements Component {
     await Promise.all(this.#gateways.map(async (each) => await drain(each)));
     this.#services[Symbol.dispose]();
     await this.#consensus[Symbol.asyncDispose]();
-    this.#services.replica.machine.store[Symbol.dispose]();
+    // A hash that is still running has pinned the store. It fails at its next read, instead of keeping the files open.
+    this.#services.replica.machine.store.archive?.[Symbol.dispose]();
   }
 
   async #startStreamGateway(): Promise<void> {

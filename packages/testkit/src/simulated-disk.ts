@@ -81,7 +81,13 @@ export class SimulatedDisk {
   #nameChanges: NameChange[] = [];
   readonly #directories = new Set<string>();
   readonly #locks = new Set<string>();
+  /** An open file takes space even after its removal. */
+  readonly #readers = new Set<{ readonly inode: Inode }>();
   #life = 0;
+  /** A write beyond this size fails. */
+  capacityBytes = Infinity;
+  /** The space that other programs take. */
+  otherBytes = 0;
   /** The fault that is currently injected, if any. */
   fault: DiskFault | undefined;
   /** The minimum and maximum duration of a sync. */
@@ -96,8 +102,7 @@ export class SimulatedDisk {
 
   /** Simulates a power loss: the process dies, and a random part of the unsynced changes is lost. */
   crash(): void {
-    this.#life++;
-    this.#locks.clear();
+    this.kill();
     const { random } = this.#options;
     // As in a journaling file system, directory changes persist in order, so only a suffix of them is lost.
     const kept = random.integer(0, this.#nameChanges.length);
@@ -111,6 +116,25 @@ export class SimulatedDisk {
   kill(): void {
     this.#life++;
     this.#locks.clear();
+    this.#readers.clear();
+  }
+
+  get usedBytes(): number {
+    const inodes = new Set([...this.#names.values(), ...Array.from(this.#readers, ({ inode }) => inode)]);
+    return [...inodes].reduce((sum, { cached }) => sum + cached.length, 0);
+  }
+
+  space(): { readonly totalBytes: number; readonly freeBytes: number } {
+    return { totalBytes: this.capacityBytes, freeBytes: this.capacityBytes - this.otherBytes - this.usedBytes };
+  }
+
+  openReader(path: string): { read(target: Uint8Array, position: number): number; close(): void } {
+    const reader = { inode: this.#inode(path) };
+    this.#readers.add(reader);
+    return {
+      read: (target, position) => reader.inode.cached.subarray(position).copy(target),
+      close: () => void this.#readers.delete(reader),
+    };
   }
 
   paths(): string[] {
@@ -238,6 +262,8 @@ export class SimulatedDisk {
             inode.change({ type: 'write', position, bytes: copy.subarray(0, copy.length >> 1) });
             throw systemError('ENOSPC', path);
           }
+          if (position + copy.length - inode.cached.length > this.space().freeBytes)
+            throw Object.assign(new Error(`ENOSPC: no space left on device, '${path}'`), { code: 'ENOSPC' });
           this.counts.bytes += copy.length;
           inode.change({ type: 'write', position, bytes: copy });
         });

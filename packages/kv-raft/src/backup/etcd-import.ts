@@ -1,7 +1,7 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { AuthStore } from '../auth/auth-store.ts';
 import { permissionTypes } from '../auth/permission.ts';
+import type { ByteSource } from '../codec/extent.ts';
 import { LeaseStore } from '../lease/lease-store.ts';
 import { MvccStore } from '../mvcc/store.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
@@ -20,8 +20,6 @@ import type { StoreState } from './store-state.ts';
 
 /** Maximum fraction of V8's heap for the current keys and values. A larger import would run out of memory, so it is rejected. */
 const HEAP_SHARE_MAX = 0.75;
-/** Yield to the event loop after this many bytes, so that the version archive can write to disk. */
-const TURN_BYTES = 64 << 10;
 
 /** The location of one version of a key in the file. */
 interface Location {
@@ -34,6 +32,8 @@ interface Location {
 
 interface ImportOptions {
   readonly archive?: VersionArchive | undefined;
+  /** The file, from which the archive reads large values. */
+  readonly stored?: ByteSource;
   /** False if the caller compacts everything anyway. */
   readonly keepHistory: boolean;
   readonly heapBytes?: number;
@@ -55,19 +55,18 @@ export async function importEtcd(source: BoltSource, options: ImportOptions): Pr
     store.leases.grant(BigInt(id), toCount(ttl), 0);
   }
   const { keys, lastRevision } = locateVersions(bolt, records, options);
-  let bytes = 0;
   for (const [key, locations] of keys) {
     keys.delete(key);
     const versions = locations.map(({ main, sub, isTombstone, position, length }): Version => {
       if (isTombstone) return { key, main, sub, create: 0, version: 0, lease: 0n, value: '' };
-      const { create, version, lease, value } = records.decode('KeyValue', source.readAt(position, length));
-      bytes += length;
-      const counts = { create: toCount(create), version: toCount(version) };
-      return { key, main, sub, ...counts, lease: BigInt(lease), value: value.toString('latin1') };
+      const data = source.readAt(position, length);
+      const { create, version, lease, value } = records.decode('KeyValue', data);
+      const fields = { key, main, sub, create: toCount(create), version: toCount(version), lease: BigInt(lease) };
+      const stored = options.stored && { source: options.stored, position, data };
+      return options.archive?.keep(fields, value, stored) ?? { ...fields, value: value.toString('latin1') };
     });
     store.restoreRecord(key, versions);
     store.leases.move(key, 0n, versions.at(-1)?.lease ?? 0n);
-    for (; bytes > TURN_BYTES; bytes -= TURN_BYTES) await nextTurn();
   }
   // A scheduled compaction counts as finished: etcd already rejects earlier revisions, and may have deleted some of them.
   const meta = valuesOf(bolt, 'meta');

@@ -3,12 +3,13 @@ import { join } from 'node:path';
 import { removeTree } from '@naru/node';
 import { nodeDisk as disk } from '../disk/node-disk.ts';
 import { clusterIdOf, memberIdOf, Membership, type InitialMember } from '../driver/membership.ts';
+import { VersionArchive } from '../mvcc/version-archive.ts';
 import { emptyConfState } from '../raft/conf-change.ts';
 import { SnapshotStore } from '../snapshot/snapshot-store.ts';
 import { Wal } from '../wal/wal.ts';
 import { checkPasswords } from './password-check.ts';
 import { readSnapshotFile } from './snapshot-files.ts';
-import { bumpedRevision, scratchArchive, snapshotOf, type RevisionBump } from './store-state.ts';
+import { bumpedRevision, snapshotOf, type RevisionBump } from './store-state.ts';
 
 interface RestoreOptions extends RevisionBump {
   readonly file: string;
@@ -54,7 +55,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   if (!(await isEmpty(dataDir))) throw new Error(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`);
   const unfinished = join(dataDir, UNFINISHED);
   await removeTree(unfinished);
-  using archive = scratchArchive();
+  using archive = new VersionArchive();
   const state = await readSnapshotFile(file, { skipHashCheck, keepHistory: !markCompacted, archive });
   const warnings = checkPasswords(state.auth, { target: 'kv-raft', disableAuth });
 

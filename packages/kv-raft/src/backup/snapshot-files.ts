@@ -5,16 +5,17 @@ import { open, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { AuthStore } from '../auth/auth-store.ts';
+import { FileSources } from '../disk/file-sources.ts';
 import { nodeDisk } from '../disk/node-disk.ts';
 import { NO_END } from '../mvcc/operation.ts';
-import type { VersionArchive } from '../mvcc/version-archive.ts';
+import { VersionArchive } from '../mvcc/version-archive.ts';
 import { readSnapshot } from '../state-machine/snapshot-stream.ts';
 import { encodeBackup, hasChecksum, openBackup, verifyChecksum, type BackupSource } from './backup-file.ts';
 import { isBolt, type BoltSource } from './bolt-reader.ts';
 import { writeBolt } from './bolt-writer.ts';
 import { exportEtcd } from './etcd-export.ts';
 import { importEtcd } from './etcd-import.ts';
-import { scratchArchive, snapshotOf, type StoreState } from './store-state.ts';
+import { snapshotOf, type StoreState } from './store-state.ts';
 
 const READ_BYTES = 64 << 10;
 
@@ -31,7 +32,6 @@ function sourceOf({ fd }: FileHandle, size: number): BackupSource & BoltSource {
   async function* read(start: number, end: number): AsyncGenerator<Uint8Array> {
     for (let at = start; at < end; at += READ_BYTES) {
       yield readAt(at, Math.min(READ_BYTES, end - at));
-      // Yield to the event loop, so that the version archive can write to disk.
       await nextTurn();
     }
   }
@@ -39,7 +39,8 @@ function sourceOf({ fd }: FileHandle, size: number): BackupSource & BoltSource {
 }
 
 /**
- * Reads a kv-raft or etcd snapshot. Without `keepHistory`, superseded versions may be omitted.
+ * Reads a kv-raft or etcd snapshot. Without `keepHistory`, superseded versions may be omitted. With `archive`, the
+ * file stays open for the large values.
  * @throws Error if the file is in neither format or is corrupt
  */
 export async function readSnapshotFile(
@@ -48,8 +49,9 @@ export async function readSnapshotFile(
 ): Promise<StoreState> {
   await using file = await open(path, 'r');
   const source = sourceOf(file, (await file.stat()).size);
+  const stored = new FileSources(nodeDisk).of(path);
   if (!isBolt(source)) {
-    const { store, header } = await readSnapshot(await openBackup(source, options), options.archive);
+    const { store, header } = await readSnapshot(await openBackup(source, options), options.archive, stored);
     return { store, auth: header.auth === undefined ? new AuthStore() : AuthStore.decode(header.auth) };
   }
   if (!options.skipHashCheck) {
@@ -59,12 +61,12 @@ export async function readSnapshotFile(
       );
     await verifyChecksum(source);
   }
-  return await importEtcd(source, options);
+  return await importEtcd(source, { ...options, stored });
 }
 
 /** Calls `visit` with each current key and value of a snapshot. @throws Error if the file is in neither format or is corrupt */
 export async function visitSnapshotFile(path: string, visit: (key: string, value: Buffer) => void): Promise<void> {
-  using archive = scratchArchive();
+  using archive = new VersionArchive();
   const { store } = await readSnapshotFile(path, { skipHashCheck: false, keepHistory: false, archive });
   store.visit({ key: '\0', end: NO_END }, store.revision, ({ key, value }) =>
     visit(Buffer.from(key, 'latin1').toString(), Buffer.from(value, 'latin1')),

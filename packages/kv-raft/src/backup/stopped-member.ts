@@ -1,21 +1,21 @@
 /** Reads a stopped member's data directory without modifying it. */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { silentLogger } from '@naru/component';
+import type { Place } from '../codec/extent.ts';
 import type { Disk } from '../disk/disk.ts';
 import { nodeDisk } from '../disk/node-disk.ts';
 import { decodeEnvelope } from '../driver/envelope.ts';
 import { decodeConfChangeContext, Membership } from '../driver/membership.ts';
+import { restoreNewest } from '../driver/recover.ts';
+import { VersionArchive } from '../mvcc/version-archive.ts';
 import { decodeConfChange } from '../raft/conf-change.ts';
+import { readEntry } from '../raft/entry-archive.ts';
 import type { Entry } from '../raft/message.ts';
 import { SnapshotStore } from '../snapshot/snapshot-store.ts';
 import { KvStateMachine } from '../state-machine/state-machine.ts';
 import type { SnapshotMark, WalMetadata } from '../wal/record.ts';
 import { replayWal, type WalReplay } from '../wal/replay.ts';
-import { scratchArchive } from './store-state.ts';
-
-/** Yield to the event loop after this many bytes of entries, so that the version archive can write to disk. */
-const TURN_BYTES = 64 << 10;
 
 const discard = (): Promise<void> => Promise.resolve();
 const refuse = (): Promise<never> => Promise.reject(new Error('the data directory is opened read-only'));
@@ -55,23 +55,20 @@ export interface MemberLog extends WalMetadata {
   readonly last: SnapshotMark;
   /** The entry at the commit index, unless a snapshot has replaced it. */
   readonly committed: SnapshotMark | undefined;
-  /** The snapshot files that the log refers to, newest first. */
-  readonly snapshots: readonly SnapshotMark[];
 }
 
 /** Comparator that sorts the most up-to-date log first (Raft thesis, 3.6.1). */
 export const byRecency = (a: SnapshotMark, b: SnapshotMark): number => b.term - a.term || b.index - a.index;
 
-/** Copies only the index and term, because an entry's data would pin a chunk of the WAL in memory. */
 const markOf = ({ index, term }: SnapshotMark): SnapshotMark => ({ index, term });
 
 const snapshotStore = (dataDir: string): SnapshotStore =>
   new SnapshotStore({ disk, directory: join(dataDir, 'member', 'snap') });
 
 const replayAfter = async (dataDir: string, index: number): Promise<WalReplay> =>
-  await replayWal(disk, join(dataDir, 'member', 'wal'), index);
+  await replayWal(disk, join(dataDir, 'member', 'wal'), { after: index, keptBytesMax: 0 });
 
-async function listSnapshots(dataDir: string): Promise<readonly SnapshotMark[]> {
+async function listSnapshots(dataDir: string): Promise<SnapshotMark[]> {
   try {
     return await snapshotStore(dataDir).list();
   } catch (error) {
@@ -80,22 +77,26 @@ async function listSnapshots(dataDir: string): Promise<readonly SnapshotMark[]> 
   }
 }
 
+/** The newest snapshot may have been written just before a crash, and not be recorded in the WAL. */
+async function replayAfterNewest(dataDir: string, files: readonly SnapshotMark[]): Promise<WalReplay> {
+  for (const file of files) {
+    const replay = await replayAfter(dataDir, file.index);
+    if (replay.marks.some((mark) => byRecency(mark, file) === 0)) return replay;
+  }
+  return await replayAfter(dataDir, 0);
+}
+
 /** Validates a member's WAL and finds its last entry. @throws Error if the WAL is missing or corrupt */
 export async function inspectLog(dataDir: string): Promise<MemberLog> {
   const files = await listSnapshots(dataDir);
-  const skipped = files[0]?.index ?? 0;
-  let replay = await replayAfter(dataDir, skipped);
-  // The newest snapshot may have been written just before a crash, and not be recorded in the WAL.
-  const marked = Math.max(0, ...replay.marks.map(({ index }) => index));
-  if (marked < skipped) replay = await replayAfter(dataDir, marked);
+  const replay = await replayAfterNewest(dataDir, files);
   const { metadata, marks, entries, hardState } = replay;
   const [last] = [...marks, ...entries.slice(-1)].toSorted(byRecency);
   if (metadata === undefined || last === undefined) throw new Error('its log is empty');
   if (hardState.commit > last.index)
     throw new Error(`its log ends at entry ${last.index}, but entry ${hardState.commit} was committed`);
-  const snapshots = files.filter((file) => marks.some((mark) => byRecency(mark, file) === 0));
   const committed = [...marks, ...entries].find(({ index }) => index === hardState.commit);
-  return { ...metadata, dataDir, last: markOf(last), committed: committed && markOf(committed), snapshots };
+  return { ...metadata, dataDir, last: markOf(last), committed: committed && markOf(committed) };
 }
 
 interface LoadedMember {
@@ -113,18 +114,26 @@ interface LoadedMember {
 export async function loadMember(log: MemberLog): Promise<LoadedMember> {
   const ignore = (): void => {};
   const events = { changed: ignore, compacted: ignore, restored: ignore, leadershipChanged: ignore };
-  const machine = new KvStateMachine({ now: () => 0, events, newArchive: scratchArchive });
+  const machine = new KvStateMachine({ now: () => 0, events, newArchive: () => new VersionArchive() });
   const membership = new Membership();
   try {
-    const index = await restoreNewest(log, machine, membership);
-    const { entries } = await replayAfter(log.dataDir, index);
+    const store = snapshotStore(log.dataDir);
+    const { snapshot, replay } = await restoreNewest({
+      snapshots: { list: async () => await listSnapshots(log.dataDir), restore: store.restore.bind(store) },
+      replayAfter: async (after) => await replayAfter(log.dataDir, after),
+      stateMachine: machine,
+      membership,
+      logger: silentLogger(),
+    });
+    const [{ index }, { entries }] = [snapshot, replay];
     if (index < log.last.index && entries[0]?.index !== index + 1)
       throw new Error('its snapshot is damaged or missing, and its log does not reach back far enough');
-    let bytes = 0;
-    for (const entry of entries) {
-      apply(entry, machine, membership);
-      for (bytes += entry.data.length; bytes > TURN_BYTES; bytes -= TURN_BYTES) await nextTurn();
+    using segments = new DisposableStack();
+    for (const { source } of replay.segments) {
+      source.retain();
+      segments.defer(() => source.release());
     }
+    for (const entry of entries) apply(readEntry(entry), replay.places.of(entry.index), machine, membership);
     const terms = entries.map(({ term }) => term);
     const lacks = (entry: SnapshotMark): boolean =>
       entry.index > index && terms[entry.index - index - 1] !== entry.term;
@@ -135,27 +144,19 @@ export async function loadMember(log: MemberLog): Promise<LoadedMember> {
   }
 }
 
-/** @returns the index of the newest intact snapshot; 0 if there is none */
-async function restoreNewest(log: MemberLog, machine: KvStateMachine, membership: Membership): Promise<number> {
-  for (const mark of log.snapshots)
-    try {
-      const { header, chunks } = await snapshotStore(log.dataDir).open(mark);
-      await machine.restore(chunks);
-      membership.restore(header.context);
-      return mark.index;
-    } catch {
-      // Fall back to an older snapshot. The caller checks that the log reaches back to it.
-    }
-  return 0;
-}
-
-function apply({ type, index, term, data }: Entry, machine: KvStateMachine, membership: Membership): void {
+function apply(
+  { type, index, term, data }: Entry,
+  place: Place,
+  machine: KvStateMachine,
+  membership: Membership,
+): void {
   if (type === 'conf-change') {
     const change = decodeConfChange(data);
     const context = decodeConfChangeContext(change.context);
     if (membership.refusal(change, context) === undefined) membership.applyConfChange(change, context);
   } else if (data.length > 0) {
     const envelope = decodeEnvelope(data);
-    if (envelope.type === 'command') machine.apply([{ index, term, data: envelope.command }]);
+    if (envelope.type === 'command')
+      machine.apply([{ index, term, data: envelope.command, stored: { ...place, data } }]);
   }
 }

@@ -1,11 +1,5 @@
-import { randomUUID } from 'node:crypto';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { silentLogger } from '@naru/component';
 import type { AuthStore } from '../auth/auth-store.ts';
-import { ScratchFile } from '../disk/scratch-file.ts';
 import type { MvccStore } from '../mvcc/store.ts';
-import { VersionArchive } from '../mvcc/version-archive.ts';
 import { writeSnapshot } from '../state-machine/snapshot-stream.ts';
 import type { SnapshotHeader } from '../state-machine/snapshot.ts';
 
@@ -13,12 +7,6 @@ import type { SnapshotHeader } from '../state-machine/snapshot.ts';
 export interface StoreState {
   readonly store: MvccStore;
   readonly auth: AuthStore;
-}
-
-/** Creates an archive that keeps large values and superseded versions off the heap, in an unlinked temporary file. */
-export function scratchArchive(): VersionArchive {
-  const path = join(tmpdir(), `kv-raft-${randomUUID()}`);
-  return new VersionArchive(new ScratchFile(path, silentLogger(), { isUnlinked: true }));
 }
 
 /** Encodes the state as a kv-raft snapshot stream. */

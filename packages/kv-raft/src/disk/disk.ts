@@ -19,6 +19,21 @@ export interface Disk {
   syncDirectory(path: string): Promise<void>;
   /** Locks the directory exclusively. The lock is released if the process dies. @throws Error if another process holds it */
   lock(path: string): Promise<DirectoryLock>;
+  /** Opens a file for synchronous reads. Without this method, all values and log entries stay in memory. */
+  readonly openReader?: ((path: string) => FileReader) | undefined;
+  /** The space of the file system that holds `path`; undefined if it is unknown. */
+  readonly space?: ((path: string) => DiskSpace | undefined) | undefined;
+}
+
+export interface DiskSpace {
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+}
+
+export interface FileReader {
+  /** Fills `target` from file offset `position`. @returns the number of bytes read, which is short only at end of file */
+  read(target: Uint8Array, position: number): number;
+  close(): void;
 }
 
 export interface OpenOptions {

@@ -3,9 +3,9 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { lockDirectory, syncDirectory } from '@naru/component';
-import type { Disk, DiskFile, OpenOptions } from './disk.ts';
+import type { Disk, DiskFile, DiskSpace, FileReader, OpenOptions } from './disk.ts';
 
-const { O_CREAT, O_DSYNC, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants;
+const { O_CREAT, O_DSYNC, O_NOATIME, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants;
 const close = promisify(fs.close);
 const fdatasync = promisify(fs.fdatasync);
 const fstat = promisify(fs.fstat);
@@ -42,7 +42,40 @@ export const nodeDisk: Disk = {
   remove: (path) => rm(path, { force: true }),
   syncDirectory,
   lock: (path) => lockDirectory(path),
+  openReader,
+  space,
 };
+
+function space(path: string): DiskSpace | undefined {
+  try {
+    const { bsize, blocks, bavail } = fs.statfsSync(path);
+    // ramfs and some FUSE file systems report no size.
+    return blocks === 0 ? undefined : { totalBytes: blocks * bsize, freeBytes: bavail * bsize };
+  } catch {
+    // If the disk is broken, the next write reports it.
+    return undefined;
+  }
+}
+
+function openReader(path: string): FileReader {
+  let fd: number;
+  try {
+    // An update of the access time can wait for the file system's journal, and these reads block the event loop.
+    fd = fs.openSync(path, O_RDONLY | O_NOATIME);
+  } catch {
+    // Only the file's owner may use that flag.
+    fd = fs.openSync(path, O_RDONLY);
+  }
+  return {
+    read(target, position) {
+      let total = 0;
+      for (let count = -1; total < target.length && count !== 0; total += count)
+        count = fs.readSync(fd, target, total, target.length - total, position + total);
+      return total;
+    },
+    close: () => fs.closeSync(fd),
+  };
+}
 
 /**
  * With O_DSYNC, a write and its sync take one trip to the thread pool, so a busy event loop cannot delay the sync. It is used
@@ -51,11 +84,6 @@ export const nodeDisk: Disk = {
 async function openFile(path: string, flags: number, { syncsEachWrite = false }: OpenOptions = {}): Promise<DiskFile> {
   const writesThrough = syncsEachWrite && process.platform === 'linux';
   return new NodeFile(await open(path, writesThrough ? flags | O_DSYNC : flags, 0o600), { writesThrough });
-}
-
-/** Writes all of `bytes` at `position`. */
-export async function writeWhole(fd: number, bytes: Uint8Array, position: number): Promise<void> {
-  for (let total = 0; total < bytes.length;) total += await transfer('write', fd, bytes, total, position);
 }
 
 /** Uses the callback API instead of FileHandle, because write and sync are on the critical path of every proposal. */
@@ -84,7 +112,7 @@ class NodeFile implements DiskFile {
   }
 
   async write(bytes: Uint8Array, position: number): Promise<void> {
-    await writeWhole(this.#fd, bytes, position);
+    for (let total = 0; total < bytes.length;) total += await transfer('write', this.#fd, bytes, total, position);
   }
 
   truncate(size: number): Promise<void> {

@@ -24,5 +24,7 @@ export function unsyncedDisk(disk: Disk): Disk {
     remove: (path) => disk.remove(path),
     syncDirectory: skip,
     lock: (path) => disk.lock(path),
+    openReader: disk.openReader?.bind(disk),
+    space: disk.space?.bind(disk),
   };
 }

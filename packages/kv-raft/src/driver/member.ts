@@ -11,19 +11,25 @@ import {
   type ProposeOptions,
   type StateMachine,
 } from '../consensus.ts';
+import type { DiskSpace } from '../disk/disk.ts';
+import type { FileSources } from '../disk/file-sources.ts';
+import type { Discovery } from '../peer/discovery.ts';
 import type { Transport } from '../peer/transport.ts';
 import { NONE, type Message, type MsgSnap } from '../raft/message.ts';
 import type { Raft, Ready } from '../raft/raft.ts';
+import { isDiskLow } from '../snapshot/disk-budget.ts';
 import type { SnapshotStore } from '../snapshot/snapshot-store.ts';
-import type { SnapshotMark } from '../wal/record.ts';
 import type { Wal } from '../wal/wal.ts';
 import { Applier } from './applier.ts';
+import { DiskGate } from './disk-gate.ts';
+import { DiskMonitor } from './disk-monitor.ts';
 import { encodeAttributes, encodeCommand, type RequestId } from './envelope.ts';
 import { proposalOf, type Membership } from './membership.ts';
 import { peerReportOf } from './peer-report.ts';
 import { PendingReads } from './pending-reads.ts';
 import { ConfChangePendingError, PendingProposals } from './proposals.ts';
 import { checkReconfiguration } from './reconfiguration.ts';
+import { Snapshotter, type StoredSnapshots } from './snapshotter.ts';
 
 /** Injectable sources of time, randomness and event loop scheduling. */
 export interface MemberPorts {
@@ -34,7 +40,7 @@ export interface MemberPorts {
   readonly random: () => number;
 }
 
-interface MemberOptions<R> {
+interface MemberOptions<R> extends StoredSnapshots {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly name: string;
@@ -42,8 +48,9 @@ interface MemberOptions<R> {
   readonly raft: Raft;
   readonly wal: Wal;
   readonly snapshots: SnapshotStore;
-  /** The snapshots recorded in the WAL. */
-  readonly marks: readonly SnapshotMark[];
+  readonly sources: FileSources;
+  readonly space: () => DiskSpace | undefined;
+  readonly discovery: Discovery | undefined;
   readonly membership: Membership;
   readonly stateMachine: StateMachine<R>;
   readonly transport: Transport;
@@ -67,6 +74,8 @@ const REMOVED_STAY_ELECTIONS = 2;
 const DISK_STALL_ELECTIONS = 3;
 /** Election timeouts after which a member retries publishing its name and client URLs. */
 const PUBLISH_ELECTIONS = 5;
+/** Ticks between measurements of an idle member's disk. */
+const MEASURE_TICKS = 10;
 
 /**
  * Drives one member's Raft core: feeds it ticks, messages and proposals, and processes each Ready by persisting, then sending,
@@ -74,11 +83,14 @@ const PUBLISH_ELECTIONS = 5;
  */
 export class Member<R> implements Consensus<R> {
   readonly failed: Promise<never>;
+  readonly diskQuota: DiskGate;
   readonly #options: MemberOptions<R>;
   readonly #raft: Raft;
   readonly #proposals: PendingProposals<R>;
   readonly #reads: PendingReads;
   readonly #applier: Applier<R>;
+  readonly #monitor: DiskMonitor;
+  readonly #snapshotter: Snapshotter<R>;
   readonly #stop = new AbortController();
   /** Members that have sent a vote, a vote request or an append response, which proves that they had a log. */
   readonly #heardFrom = new Set<bigint>();
@@ -87,6 +99,7 @@ export class Member<R> implements Consensus<R> {
   #cancelTick: Cancel | undefined;
   /** The age of the current WAL write, in ticks, so that a stall of this process is not blamed on the disk. */
   #walWrite: { readonly since: number | undefined; ticks: number } = { since: undefined, ticks: 0 };
+  #ticks = 0;
   #turnScheduled = false;
   #leader = { leaderId: NONE, term: 0, leading: false };
   #leaderChanges = 0;
@@ -107,39 +120,57 @@ export class Member<R> implements Consensus<R> {
     });
     // Avoids an unhandled rejection, because awaiting `failed` is optional.
     this.failed.catch(() => undefined);
-    this.#applier = new Applier({
+    options.sources.onDamage = (error) => this.#failWith(error);
+    const storedIndex = this.#raft.lastStableEntry.index;
+    this.#monitor = new DiskMonitor({
       ...options,
-      clock: options.ports.clock,
+      storeBytes: () => options.stateMachine.sizeBytes ?? 0,
+      isReplaying: () => this.#raft.appliedIndex < storedIndex,
+    });
+    const shared = {
+      ...options,
+      ...options.ports,
+      monitor: this.#monitor,
       signal: this.#stop.signal,
-      proposals: this.#proposals,
       membershipChanged: () => this.#membershipChanged(),
+    };
+    this.#applier = new Applier({ ...shared, proposals: this.#proposals });
+    this.#snapshotter = new Snapshotter({
+      ...shared,
       wake: () => this.#wake(),
       fail: (error) => this.#failWith(error),
+    });
+    this.diskQuota = new DiskGate({
+      ...shared,
+      reclaim: () => this.#snapshotter.reclaim(),
+      members: () => options.membership.members,
     });
   }
 
   /** Starts the transport and the tick timer. */
   async start(): Promise<void> {
+    await this.#snapshotter.start();
     await this.#options.transport.start({
       messages: (messages) => {
         for (const message of messages) this.#step(message);
         this.#wake();
       },
       unreachable: (id) => {
-        if (this.#isStopped) return;
-        this.#raft.reportUnreachable(id);
+        this.#drive(() => this.#raft.reportUnreachable(id));
         this.#wake();
       },
       reachable: (id) => {
-        if (this.#isStopped) return;
-        this.#raft.reportReachable(id);
+        this.#drive(() => this.#raft.reportReachable(id));
         this.#wake();
       },
       snapshot: (message, content) => this.#receiveSnapshot(message, content),
       isRemoved: (id) => this.#options.membership.isRemoved(id),
       removed: () => this.#removed(),
       members: () => this.#options.membership.members,
-      report: () => peerReportOf(this.#options, this.#heardFrom),
+      report: () => ({
+        ...peerReportOf(this.#options, this.#heardFrom),
+        isDiskLow: isDiskLow(this.#monitor.measure()),
+      }),
     });
     this.#membershipChanged();
     this.#tickLater();
@@ -260,7 +291,7 @@ export class Member<R> implements Consensus<R> {
     this.#proposals.rejectAll('stopped');
     this.#reads.rejectAll('stopped');
     await this.#options.transport[Symbol.asyncDispose]();
-    await this.#applier.idle();
+    await this.#snapshotter.idle();
     await this.#options.wal.close();
     await this.#options.lock[Symbol.asyncDispose]();
   }
@@ -282,9 +313,12 @@ export class Member<R> implements Consensus<R> {
     this.#cancelTick = this.#options.ports.clock.after(this.#options.tickMs, () => {
       if (this.#isStopped) return;
       this.#tickLater();
-      this.#raft.tick();
-      this.#reads.tick();
-      this.#transferIfDiskStalled();
+      this.#drive(() => {
+        this.#raft.tick();
+        this.#reads.tick();
+        this.#transferIfDiskStalled();
+        if (++this.#ticks % MEASURE_TICKS === 0) this.#snapshotter.reclaim();
+      });
       this.#wake();
     });
   }
@@ -313,8 +347,14 @@ export class Member<R> implements Consensus<R> {
     if (this.#isStopped || membership.isRemoved(from)) return;
     const isPromise = type === 'MsgAppResp' || type === 'MsgVoteResp' || type === 'MsgVote';
     if (isPromise && membership.get(from) !== undefined) this.#heardFrom.add(from);
+    this.#drive(() => this.#raft.step(message));
+  }
+
+  /** The core's state is unknown after an error, such as a failure to read an old entry, so that stops the member. */
+  #drive(action: () => void): void {
+    if (this.#isStopped) return;
     try {
-      this.#raft.step(message);
+      action();
     } catch (error) {
       this.#failWith(error);
     }
@@ -325,12 +365,7 @@ export class Member<R> implements Consensus<R> {
     this.#turnScheduled = true;
     this.#options.ports.defer(() => {
       this.#turnScheduled = false;
-      if (this.#isStopped) return;
-      try {
-        this.#turn();
-      } catch (error) {
-        this.#failWith(error);
-      }
+      this.#drive(() => this.#turn());
     });
   }
 
@@ -339,6 +374,7 @@ export class Member<R> implements Consensus<R> {
     if (this.#raft.leaderId === this.#leader.leaderId && this.#raft.term === this.#leader.term) this.#submit();
     if (this.#raft.hasReady) this.#processReady(this.#raft.ready());
     this.#reads.applied(this.#raft.appliedIndex);
+    if (this.#monitor.roomBytes < 0) void this.diskQuota.overrun();
     if (this.#raft.hasReady) this.#wake();
   }
 
@@ -352,8 +388,13 @@ export class Member<R> implements Consensus<R> {
   #processReady(ready: Ready): void {
     this.#send(ready.messages);
     this.#persist(ready);
-    if (ready.snapshot !== undefined) this.#applier.restore(ready.snapshot);
+    if (ready.snapshot !== undefined) {
+      // The snapshot may cover in-flight proposals from this member, whose results would then never arrive.
+      this.#proposals.rejectSubmitted('leader-lost');
+      this.#snapshotter.restore(ready.snapshot);
+    }
     this.#applier.apply(ready.committedEntries);
+    this.#snapshotter.applied(ready.committedEntries);
     const { appliedIndex } = this.#raft;
     for (const readState of ready.readStates) this.#reads.answered(readState, appliedIndex);
     for (const { context, reason } of ready.rejectedProposals) this.#proposals.rejectContext(context, reason);
@@ -382,9 +423,9 @@ export class Member<R> implements Consensus<R> {
   }
 
   #persisted(ready: Ready): void {
+    this.#drive(() => this.#raft.advance({ persisted: ready.id }));
     if (this.#isStopped) return;
-    this.#raft.advance({ persisted: ready.id });
-    if (ready.snapshot !== undefined) this.#applier.markDurable(ready.snapshot);
+    if (ready.snapshot !== undefined) this.#snapshotter.recorded(ready.snapshot);
     this.#send(ready.messagesAfterPersist);
     this.#wake();
   }
@@ -401,12 +442,12 @@ export class Member<R> implements Consensus<R> {
   }
 
   async #sendSnapshot(message: MsgSnap): Promise<void> {
-    const { logger, snapshots, transport } = this.#options;
+    const { logger, transport } = this.#options;
     const { index } = message.snapshot;
     let ok = false;
     logger.info({ to: message.to.toString(16), index }, 'sending snapshot');
     try {
-      await transport.sendSnapshot(message, snapshots.readBytes(message.snapshot), { signal: this.#stop.signal });
+      await transport.sendSnapshot(message, this.#snapshotter.read(message.snapshot), { signal: this.#stop.signal });
       ok = true;
     } catch (error) {
       if (!this.#isStopped) logger.warn({ err: error, to: message.to.toString(16), index }, 'failed to send snapshot');
@@ -423,7 +464,7 @@ export class Member<R> implements Consensus<R> {
       const { index, term } = message.snapshot;
       const { commitIndex } = this.#raft;
       // A snapshot at or below the commit index is not saved. The Raft core just responds with its commit index.
-      if (index > commitIndex) await this.#applier.receive(content, { index, term });
+      if (index > commitIndex) await this.#snapshotter.receive(content, { index, term });
     } finally {
       this.#receivingSnapshot = false;
     }

@@ -2,22 +2,23 @@ import { join } from 'node:path';
 import type { Logger } from '@naru/component';
 import type { StateMachine } from '../consensus.ts';
 import type { Disk } from '../disk/disk.ts';
+import { FileSources } from '../disk/file-sources.ts';
 import { nodeDisk } from '../disk/node-disk.ts';
 import type { Discovery } from '../peer/discovery.ts';
 import type { Transport } from '../peer/transport.ts';
-import { emptyConfState, encodeConfChange } from '../raft/conf-change.ts';
-import type { Entry, HardState, SnapshotMetadata } from '../raft/message.ts';
-import type { ArchivedEntry, EntryArchive } from '../raft/entry-archive.ts';
+import { encodeConfChange } from '../raft/conf-change.ts';
+import type { Entry, HardState } from '../raft/message.ts';
 import { Raft } from '../raft/raft.ts';
 import { SnapshotStore } from '../snapshot/snapshot-store.ts';
-import type { SnapshotMark, WalMetadata } from '../wal/record.ts';
+import type { WalMetadata } from '../wal/record.ts';
 import { replayWal, type WalReplay } from '../wal/replay.ts';
-import { Wal } from '../wal/wal.ts';
+import { Wal, type WalOptions } from '../wal/wal.ts';
 import { LostLogError, type Applicant } from './admission.ts';
 import { awaitAdmission } from './await-admission.ts';
 import { Member, type MemberPorts } from './member.ts';
 import { encodeConfChangeContext, Membership, clusterIdOf, memberIdOf, type InitialMember } from './membership.ts';
 import { BOOTSTRAP_TERM } from './peer-report.ts';
+import { recover } from './recover.ts';
 
 export interface OpenMemberOptions<R> {
   /** Upstream's `--name`. Must name an entry of `initialCluster`. */
@@ -27,7 +28,7 @@ export interface OpenMemberOptions<R> {
   readonly initialCluster: readonly InitialMember[];
   /** `existing`: the member never bootstraps, it only joins. Ignored when the data dir has a log. Default `new`. */
   readonly initialClusterState?: 'new' | 'existing';
-  /** Needed when the data dir has no log and `initialCluster` has other members. */
+  /** Needed unless this is the only member. */
   readonly discovery?: Discovery;
   /** Aborts the wait for peers when the data dir has no log. */
   readonly signal?: AbortSignal;
@@ -40,13 +41,13 @@ export interface OpenMemberOptions<R> {
   readonly electionTimeoutMs?: number;
   /** Number of applied entries that triggers a snapshot; default 100000. */
   readonly snapshotCount?: number;
-  /** Number of entries before a snapshot to retain for slightly lagging followers; default 5000. */
+  /** Number of entries before a snapshot to retain for slightly lagging followers, if the WAL has them; default 5000. */
   readonly snapshotCatchUpEntries?: number;
-  /** Takes the data of applied entries. Default: it stays in memory. */
-  readonly entryArchive?: EntryArchive;
+  /** Size of the latest applied entries that stay in memory. Default: all do. */
+  readonly logCacheBytes?: number;
   /** Upstream's `--strict-reconfig-check`; default true. */
   readonly strictReconfigCheck?: boolean;
-  /** Default 64 MiB. */
+  /** Default 4 MiB. */
   readonly walSegmentBytes?: number;
   /** Maximum bytes of entries per append message and per apply batch; default 1 MiB. */
   readonly batchBytesMax?: number;
@@ -66,6 +67,8 @@ const BATCH_BYTES_MAX_DEFAULT = 1 << 20;
 /** While a follower catches up, it and the leader each hold several copies of the bytes in flight. */
 const INFLIGHT = { messagesMax: 256, bytesMax: 4 << 20 };
 const UNCOMMITTED_BYTES_MAX = 64 << 20;
+/** Releases up to 0.3.0 leave these files behind when they are killed. */
+const OBSOLETE_FILES = ['scratch', 'log-scratch'];
 
 /**
  * Opens and starts a member from its data dir. Without a log, it first waits until its peers admit it (`admission.ts`). The
@@ -89,22 +92,51 @@ export async function openMember<R>(options: OpenMemberOptions<R>): Promise<Memb
 }
 
 async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: AsyncDisposable): Promise<Member<R>> {
-  const snapshots = new SnapshotStore({ disk, directory: join(options.dataDir, 'member', 'snap') });
+  const { stateMachine, logger, logCacheBytes: keptBytesMax = Infinity } = options;
+  const directory = join(options.dataDir, 'member');
+  for (const name of await disk.list(directory))
+    if (OBSOLETE_FILES.includes(name)) await disk.remove(join(directory, name));
+  const sources = new FileSources(disk);
+  const snapshots = new SnapshotStore({ disk, sources, directory: join(directory, 'snap') });
   await snapshots.start();
-  const newest = (await snapshots.list())[0]?.index ?? 0;
-  const log = await openLog(options, disk, newest);
+  const walOptions = {
+    disk,
+    sources,
+    directory: join(directory, 'wal'),
+    ...(options.walSegmentBytes === undefined ? {} : { segmentBytes: options.walSegmentBytes }),
+    ...(options.onSync === undefined ? {} : { onSync: options.onSync }),
+    monotonic: () => options.ports.clock.monotonic(),
+  };
+  await disk.makeDirectory(walOptions.directory);
+  const replayAfter = async (after: number): Promise<WalReplay> => {
+    const replay = await replayWal(disk, walOptions.directory, { after, keptBytesMax, sources });
+    if (replay.tornBytes > 0) logger.warn({ bytes: replay.tornBytes }, 'truncated a torn write at the end of the log');
+    return replay;
+  };
   const membership = new Membership();
-  const snapshot = await restoreNewest(options, snapshots, log.replay, membership);
-  // If the newest snapshot is unusable, replay the WAL again to recover the entries after the older snapshot.
-  let { replay } = log;
-  if (snapshot.index < newest) {
-    for (const entry of replay.archived) options.entryArchive?.release(entry);
-    replay = await replayWal(disk, walDirectory(options), snapshot.index, options.entryArchive);
-  }
+  const { snapshot, snapshotBytes, replay } = await recover({
+    snapshots,
+    replayAfter,
+    stateMachine,
+    membership,
+    logger,
+  });
+  const marks = await snapshots.list();
+  // An empty WAL counts as no log: the member crashed before its first write, or the WAL was truncated.
+  const hasLog = replay.lastIndex > 0 || replay.marks.length > 0 || replay.hardState.term > 0;
+  if (!hasLog && marks.length > 0)
+    throw new LostLogError(
+      `data directory ${options.dataDir} has snapshots but no log: move it aside, remove the member and add it again`,
+    );
+  // These are damaged, or were never recorded.
+  await snapshots.remove(({ index }) => index > snapshot.index);
+  const { wal, hardState, entries } = hasLog
+    ? { wal: await Wal.open(walOptions, replay), hardState: replay.hardState, entries: replay.entries }
+    : await createLog(options, walOptions);
   const ports: MemberPorts = { defer: (fn) => void setImmediate(fn), ...options.ports };
   const tickMs = options.heartbeatIntervalMs ?? 100;
   const electionTicks = Math.max(2, Math.ceil((options.electionTimeoutMs ?? 1000) / tickMs));
-  const { memberId, clusterId } = log.wal.metadata;
+  const { memberId, clusterId } = wal.metadata;
   const batchBytesMax = options.batchBytesMax ?? BATCH_BYTES_MAX_DEFAULT;
   const raft = new Raft(
     {
@@ -117,7 +149,7 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
       applyBytesMax: batchBytesMax,
       random: ports.random,
     },
-    { hardState: replay.hardState, snapshot, entries: entriesAfter(snapshot, replay), archive: options.entryArchive },
+    { hardState, snapshot, entries, archive: { keptBytesMax, placeOf: wal.placeOf.bind(wal) } },
   );
   return new Member({
     clusterId,
@@ -125,11 +157,15 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
     name: options.name,
     clientUrls: options.advertiseClientUrls,
     raft,
-    wal: log.wal,
+    wal,
     snapshots,
-    marks: replay.marks,
+    snapshotBytes,
+    fallback: marks.find(({ index }) => index < snapshot.index) ?? { index: 0, term: 0 },
+    sources,
+    space: () => disk.space?.(directory),
+    discovery: options.discovery,
     membership,
-    stateMachine: options.stateMachine,
+    stateMachine,
     transport: options.transport({ memberId, clusterId }),
     ports,
     tickMs,
@@ -137,44 +173,17 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
     snapshotCount: options.snapshotCount ?? 100_000,
     snapshotCatchUpEntries: options.snapshotCatchUpEntries ?? 5000,
     strictReconfigCheck: options.strictReconfigCheck ?? true,
-    logger: options.logger,
+    logger,
     lock,
   });
 }
 
-interface OpenLog {
-  readonly wal: Wal;
-  readonly replay: Pick<WalReplay, 'hardState' | 'entries' | 'archived' | 'marks'>;
-}
-
-function walDirectory<R>(options: OpenMemberOptions<R>): string {
-  return join(options.dataDir, 'member', 'wal');
-}
-
-/** Opens or creates the WAL. The replay omits entries up to index `after`. */
-async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: number): Promise<OpenLog> {
+/** Waits until the peers admit this member, and creates its WAL. */
+async function createLog<R>(
+  options: OpenMemberOptions<R>,
+  walOptions: WalOptions,
+): Promise<{ readonly wal: Wal; readonly hardState: HardState; readonly entries: readonly Entry[] }> {
   const { clock } = options.ports;
-  const walOptions = {
-    disk,
-    directory: walDirectory(options),
-    ...(options.walSegmentBytes === undefined ? {} : { segmentBytes: options.walSegmentBytes }),
-    ...(options.onSync === undefined ? {} : { onSync: options.onSync }),
-    monotonic: () => clock.monotonic(),
-  };
-  const found = await Wal.open(walOptions, after, options.entryArchive);
-  if (found !== undefined) {
-    const { wal, replay } = found;
-    if (replay.tornBytes > 0)
-      options.logger.warn({ bytes: replay.tornBytes }, 'truncated a torn write at the end of the log');
-    // An empty WAL counts as no log: the member crashed before its first write, or the WAL was truncated.
-    const isEmpty = replay.lastIndex === 0 && replay.marks.length === 0 && replay.hardState.term === 0;
-    if (!isEmpty) return found;
-    await wal.close();
-  }
-  if (after > 0)
-    throw new LostLogError(
-      `data directory ${options.dataDir} has snapshots but no log: move it aside, remove the member and add it again`,
-    );
   const { type, ids } = await awaitAdmission({
     applicant: applicantOf(options),
     name: options.name,
@@ -189,7 +198,7 @@ async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: numb
   const entries = type === 'bootstrap' ? bootstrapEntries(options) : [];
   const hardState: HardState = { term: BOOTSTRAP_TERM, vote: 0n, commit: entries.length };
   await wal.append({ entries, hardState });
-  return { wal, replay: { hardState, entries, archived: [], marks: [] } };
+  return { wal, hardState, entries };
 }
 
 function applicantOf<R>(options: OpenMemberOptions<R>): Applicant {
@@ -223,43 +232,4 @@ function bootstrapEntries<R>(options: OpenMemberOptions<R>): Entry[] {
     const data = encodeConfChange({ transition: 'auto', changes: [{ type: 'add-voter', id }], context });
     return { index: i + 1, term: BOOTSTRAP_TERM, type: 'conf-change', data };
   });
-}
-
-/** Restores the state machine and membership from the newest intact snapshot that the WAL references. */
-async function restoreNewest<R>(
-  options: OpenMemberOptions<R>,
-  snapshots: SnapshotStore,
-  replay: OpenLog['replay'],
-  membership: Membership,
-): Promise<SnapshotMetadata> {
-  const isInLog = (mark: SnapshotMark): boolean =>
-    replay.marks.some(({ index, term }) => index === mark.index && term === mark.term);
-  for (const mark of await snapshots.list()) {
-    if (!isInLog(mark)) continue;
-    try {
-      const { header, chunks } = await snapshots.open(mark);
-      await options.stateMachine.restore(chunks);
-      membership.restore(header.context);
-      return { index: header.index, term: header.term, confState: header.confState };
-    } catch (error) {
-      options.logger.error({ err: error, index: mark.index, term: mark.term }, 'snapshot is damaged');
-    }
-  }
-  return { index: 0, term: 0, confState: emptyConfState };
-}
-
-/** @throws Error if there is a gap after the snapshot, or the log ends before the commit index */
-function entriesAfter(snapshot: SnapshotMetadata, replay: OpenLog['replay']): readonly (Entry | ArchivedEntry)[] {
-  const entries = [...replay.entries, ...replay.archived];
-  const first = entries[0];
-  const last = entries.at(-1)?.index ?? snapshot.index;
-  if (first !== undefined && first.index !== snapshot.index + 1)
-    throw new Error(
-      `no usable snapshot: the log starts at index ${first.index}, but the newest readable snapshot is at index ${snapshot.index}: remove the member and add it again, or restore a backup`,
-    );
-  if (replay.hardState.commit > last)
-    throw new Error(
-      `entries are missing: the log ends at index ${last}, but the commit index is ${replay.hardState.commit}: remove the member and add it again, or restore a backup if it is the only member`,
-    );
-  return entries;
 }

@@ -9,6 +9,11 @@ const PROPOSALS_PENDING_MAX = 20_000;
 const PROPOSALS_QUEUED_BYTES_MAX = 64 << 20;
 /** Maximum bytes per batch passed to the Raft core. */
 const BATCH_BYTES_MAX = 1 << 20;
+/**
+ * Once a Map's table is in V8's old generation, so are all that replace it. The discarded ones still refer to their entries, so every
+ * finished request would be promoted too. A copy of the Map starts in the young generation again.
+ */
+const REQUESTS_PER_MAP = 1024;
 
 /** The change was dropped because another configuration change is in progress. It is safe to retry. */
 export class ConfChangePendingError extends Error {
@@ -58,7 +63,7 @@ export class PendingProposals<R> {
   #queuedBytes = 0;
   /** The term of the latest applied entry. */
   #appliedTerm = 0;
-  readonly #pending = new Map<number, Pending<R>>();
+  #pending = new Map<number, Pending<R>>();
   readonly #aborts = new AbortGroups<number>((request) => this.#abort(request));
 
   constructor(instance: bigint) {
@@ -80,6 +85,7 @@ export class PendingProposals<R> {
     if (this.#pending.size >= PROPOSALS_PENDING_MAX || this.#queuedBytes >= PROPOSALS_QUEUED_BYTES_MAX)
       return Promise.reject(new ConsensusError('too-many-requests'));
     const request = ++this.#request;
+    if (request % REQUESTS_PER_MAP === 0) this.#pending = new Map(this.#pending);
     const proposal = { type, data: encode({ instance: this.instance, request }) };
     return new Promise<R>((resolve, reject) => {
       const pending = { request, proposal, resolve, reject, signal, term, context: undefined, submittedTerm: 0 };

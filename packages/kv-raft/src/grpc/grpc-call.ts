@@ -20,22 +20,27 @@ function trailers(status: string, message: string): readonly (readonly [name: st
   ];
 }
 
+const ignore = (): void => undefined;
+const noListener: StreamListener = { data: ignore, ended: ignore, sent: ignore, closed: ignore };
+
+interface GrpcCallOptions {
+  readonly bytesMax: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly path: string;
+  readonly credentials: Credentials;
+  /** The server's open long-lived calls. */
+  readonly streamingCalls: Set<GrpcCall>;
+}
+
 /**
  * One server-side gRPC call: reads request messages, and writes responses and the final status. Malformed client input fails only
  * this call.
  */
 export class GrpcCall implements StreamListener {
   readonly #stream: Http2Stream;
-  readonly #options: {
-    readonly bytesMax: number;
-    readonly clock: Clock;
-    readonly logger: Logger;
-    readonly path: string;
-    readonly credentials: Credentials;
-  };
+  readonly #options: GrpcCallOptions;
   readonly #reader: FrameReader;
-  /** True for long-lived streams, which the server cancels on shutdown. */
-  streaming = false;
   /** Received messages that the handler has not read yet. */
   readonly #messages: Buffer[] = [];
   /** Received bytes whose flow-control credit is withheld until the handler has read the queued messages. */
@@ -51,16 +56,7 @@ export class GrpcCall implements StreamListener {
   #resolveDrained: (() => void) | undefined;
   readonly #onClosed: (() => void)[] = [];
 
-  constructor(
-    stream: Http2Stream,
-    options: {
-      readonly bytesMax: number;
-      readonly clock: Clock;
-      readonly logger: Logger;
-      readonly path: string;
-      readonly credentials: Credentials;
-    },
-  ) {
+  constructor(stream: Http2Stream, options: GrpcCallOptions) {
     this.#stream = stream;
     this.#options = options;
     this.#reader = new FrameReader(options.bytesMax);
@@ -69,6 +65,16 @@ export class GrpcCall implements StreamListener {
 
   get credentials(): Credentials {
     return this.#options.credentials;
+  }
+
+  /** True for open long-lived streams, which the server cancels on shutdown. */
+  get streaming(): boolean {
+    return this.#options.streamingCalls.has(this);
+  }
+
+  set streaming(isStreaming: boolean) {
+    if (isStreaming && this.open) this.#options.streamingCalls.add(this);
+    else this.#options.streamingCalls.delete(this);
   }
 
   /** False once either side has ended the call. Writes are then discarded. */
@@ -135,6 +141,9 @@ export class GrpcCall implements StreamListener {
   }
 
   closed(): void {
+    // The discarded tables of the connection's Map keep a closed stream alive until a major GC. The call need not stay with it.
+    this.#stream.listener = noListener;
+    this.streaming = false;
     this.#cancelDeadline?.();
     this.#wakeReader();
     this.#resolveDrained?.();
@@ -197,6 +206,13 @@ export class GrpcCall implements StreamListener {
     if (!this.open) return;
     this.begin();
     this.#stream.write([messageHead(parts), ...parts]);
+  }
+
+  /** Sends a part of a message that the caller has framed. */
+  writePart(part: Uint8Array): void {
+    if (!this.open) return;
+    this.begin();
+    this.#stream.write([part]);
   }
 
   /** Ends the call with status OK. */

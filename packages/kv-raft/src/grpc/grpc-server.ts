@@ -17,6 +17,18 @@ const DRAIN_TIMEOUT_MS = 1500;
 
 const unsupportedMediaType = encodeHeaders([[':status', '415']]);
 
+/** Inherits nothing, like the result of `Object.create(null)`, but V8 does not turn its heirs into slow dictionaries. */
+const noHeaders = Object.create(null) as object;
+
+function headersOf({ fields }: Http2Stream): Readonly<Record<string, string>> {
+  const headers = Object.create(noHeaders) as Record<string, string>;
+  for (const [name, value] of fields) {
+    const earlier = headers[name];
+    headers[name] = earlier === undefined ? value : `${earlier}, ${value}`;
+  }
+  return headers;
+}
+
 export interface GrpcServerOptions extends GrpcServices {
   readonly requestBytesMax: number;
   readonly leaderMonitor: LeaderMonitor;
@@ -29,7 +41,7 @@ export interface GrpcServerOptions extends GrpcServices {
 export class GrpcServer implements AsyncDisposable {
   readonly #options: GrpcServerOptions;
   readonly #connections = new Set<Http2Connection>();
-  readonly #calls = new Set<GrpcCall>();
+  readonly #streamingCalls = new Set<GrpcCall>();
   #methods: Promise<ReadonlyMap<string, Method>> | undefined;
   #allClosed = (): void => undefined;
   #stopped = false;
@@ -71,7 +83,7 @@ export class GrpcServer implements AsyncDisposable {
     if (this.#connections.size === 0) return;
     const closed = new Promise<void>((resolve) => (this.#allClosed = resolve));
     for (const connection of this.#connections) connection.close();
-    for (const call of this.#calls) if (call.streaming) call.fail(new EtcdError('stopped'));
+    for (const call of this.#streamingCalls) call.fail(new EtcdError('stopped'));
     const force = setTimeout(() => {
       for (const connection of this.#connections) connection.destroy();
     }, DRAIN_TIMEOUT_MS);
@@ -81,8 +93,7 @@ export class GrpcServer implements AsyncDisposable {
 
   /** Routes a stream to its gRPC method and sends the final status. Never rejects. */
   async #serve(stream: Http2Stream, socket: Socket): Promise<void> {
-    const headers = Object.create(null) as Record<string, string>;
-    for (const [name, value] of stream.fields) headers[name] = name in headers ? `${headers[name]}, ${value}` : value;
+    const headers = headersOf(stream);
     const path = headers[':path'] ?? '';
     const { requestBytesMax, clock, logger } = this.#options;
     if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith('application/grpc') !== true) {
@@ -91,9 +102,14 @@ export class GrpcServer implements AsyncDisposable {
     }
     const credentials = this.#options.credentialsOf({ headers, socket });
     const bytesMax = requestBytesMax + MESSAGE_OVERHEAD_BYTES;
-    const call = new GrpcCall(stream, { bytesMax, clock, logger, path, credentials });
-    this.#calls.add(call);
-    call.onClosed(() => this.#calls.delete(call));
+    const call = new GrpcCall(stream, {
+      bytesMax,
+      clock,
+      logger,
+      path,
+      credentials,
+      streamingCalls: this.#streamingCalls,
+    });
     try {
       call.startDeadline(headers['grpc-timeout']);
       this.#methods ??= Messages.load().then((messages) => createMethods(messages, this.#options));

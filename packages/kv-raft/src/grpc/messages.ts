@@ -13,6 +13,8 @@ const FILES = [
 /** The protobuf codec for etcd's messages. Field names are those of the .proto files. */
 export class Messages {
   readonly #types: Protobuf.NamespaceBase;
+  /** `lookupType` parses the name on every call. */
+  readonly #byName = new Map<string, Protobuf.Type>();
 
   private constructor(types: Protobuf.NamespaceBase) {
     this.#types = types;
@@ -45,7 +47,7 @@ export class Messages {
    * @throws EtcdError with gRPC code Internal if the message is malformed
    */
   decode(type: string, bytes: Uint8Array): unknown {
-    const message = this.#types.lookupType(type);
+    const message = this.#typeOf(type);
     try {
       return message.toObject(message.decode(bytes), { longs: String, bytes: Buffer });
     } catch (error) {
@@ -55,6 +57,12 @@ export class Messages {
   }
 
   encode(type: string, value: object): Uint8Array {
-    return this.#types.lookupType(type).encode(value).finish();
+    return this.#typeOf(type).encode(value).finish();
+  }
+
+  #typeOf(name: string): Protobuf.Type {
+    let type = this.#byName.get(name);
+    if (type === undefined) this.#byName.set(name, (type = this.#types.lookupType(name)));
+    return type;
   }
 }

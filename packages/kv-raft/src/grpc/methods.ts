@@ -7,10 +7,12 @@ import { clusterMethods, type ClusterServer } from '../server/cluster-server.ts'
 import type { KvServer } from '../server/kv-server.ts';
 import type { LeaseServer } from '../server/lease-server.ts';
 import type { MaintenanceServer } from '../server/maintenance-server.ts';
+import { PROTOBUF_BYTES_MAX } from '../server/response-size.ts';
 import { WatchSession, type WatchEncoding, type WatchSessionOptions } from '../server/watch-session.ts';
 import type { GrpcCall } from './grpc-call.ts';
 import type { Messages } from './messages.ts';
 import * as encode from './response-codec.ts';
+import { watchMessageHead } from './watch-message.ts';
 
 export interface GrpcServices {
   readonly cluster: ClusterServer;
@@ -125,6 +127,8 @@ async function watch(call: GrpcCall, messages: Messages, services: GrpcServices)
       return call.writableLength;
     },
     write: (response: Uint8Array) => call.write(response),
+    writePart: (part: Uint8Array) => call.writePart(part),
+    fail: (error: EtcdError) => call.fail(error),
   };
   const access = { guard: services.guard, credentials: call.credentials };
   const session = new WatchSession({ ...services.watch, output, encoding: watchEncoding(messages), access });
@@ -178,9 +182,13 @@ function healthMethods(messages: Messages): ReadonlyMap<string, (call: GrpcCall)
 function watchEncoding(messages: Messages): WatchEncoding<Uint8Array> {
   return {
     name: 'protobuf',
+    responseBytesMax: PROTOBUF_BYTES_MAX,
     event: (event: WatchEvent) => messages.encode('WatchResponse', { events: [encode.watchEvent(event)] }),
     response: (response, events) =>
       Buffer.concat([messages.encode('WatchResponse', encode.watchResponse(response)), ...events]),
+    head: (response, events) =>
+      watchMessageHead(messages.encode('WatchResponse', encode.watchResponse(response)), events),
+    part: (events) => Buffer.concat(events),
   };
 }
 

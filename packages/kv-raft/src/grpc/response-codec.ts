@@ -146,7 +146,7 @@ export function alarmResponse(response: etcd.AlarmResponse): ProtoObject {
 
 export function watchEvent(event: etcd.WatchEvent): ProtoObject {
   return {
-    type: event.type === 'PUT' ? 0 : 1,
+    type: event.type === 'PUT' ? undefined : 1,
     kv: keyValue(event.kv),
     prev_kv: event.prevKv === undefined ? undefined : keyValue(event.prevKv),
   };

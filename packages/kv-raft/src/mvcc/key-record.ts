@@ -1,9 +1,8 @@
+import type { Place } from '../codec/extent.ts';
 import { isRun, type Run, type VersionArchive } from './version-archive.ts';
-import { ArchivedVersion, sizeOf, type Version } from './version.ts';
+import { Archived, sizeOf, type Version } from './version.ts';
 
 type Entry = Version | Run;
-
-const isArchived = (entry: Entry): boolean => isRun(entry) || entry instanceof ArchivedVersion;
 
 /** A key and its uncompacted versions. They may span several generations, separated by tombstones. */
 export class KeyRecord {
@@ -23,14 +22,18 @@ export class KeyRecord {
     return this.#entries.length === 0;
   }
 
-  /** Appends the latest version. Superseded small ones are archived as a run once their total size reaches `runBytesMin`. */
-  push(version: Version): void {
+  /**
+   * Appends the latest version. Superseded small ones are archived as a run once their total size reaches `runBytesMin`. `place` is
+   * where the version starts in the snapshot that it is loaded from.
+   */
+  push(version: Version, place?: Place): void {
     const entries = this.#entries;
     if (this.#archive !== undefined) {
       let start = entries.length;
       let bytes = 0;
-      while (start > 0 && !isArchived(entries[start - 1] as Entry)) bytes += sizeOf(entries[--start] as Version);
-      if (bytes >= this.#archive.runBytesMin) entries.push(this.#archive.pack(entries.splice(start) as Version[]));
+      while (start > 0 && !(entries[start - 1] instanceof Archived)) bytes += sizeOf(entries[--start] as Version);
+      if (bytes >= this.#archive.runBytesMin)
+        entries.push(this.#archive.pack(entries.splice(start) as Version[], place));
     }
     entries.push(version);
   }
@@ -57,14 +60,14 @@ export class KeyRecord {
   visible(at: { readonly revision: number; readonly compactRevision: number }): readonly Entry[] {
     const entries = [...this.#entries];
     this.#unpackAt(entries, at.revision);
-    this.#unpackAt(entries, at.compactRevision);
-    return entries.slice(firstKept(entries, at.compactRevision), indexAt(entries, at.revision) + 1);
+    const { keepFrom } = this.#splitAt(entries, at.compactRevision);
+    return entries.slice(keepFrom, indexAt(entries, at.revision) + 1);
   }
 
   /** Drops the versions that no read or watch at `compactRevision` or later can see. @returns the bytes freed */
   prune(compactRevision: number): number {
-    this.#unpackAt(this.#entries, compactRevision)?.release();
-    const keepFrom = firstKept(this.#entries, compactRevision);
+    const { keepFrom, unpacked } = this.#splitAt(this.#entries, compactRevision);
+    if (unpacked !== undefined) this.#archive?.release(unpacked);
     if (keepFrom === 0) return 0;
     let bytes = 0;
     for (const entry of this.#entries.slice(0, keepFrom)) {
@@ -77,6 +80,22 @@ export class KeyRecord {
 
   #versionsOf(entry: Entry): readonly Version[] {
     return isRun(entry) ? entry.unpack(this.key) : [entry];
+  }
+
+  /**
+   * Finds the first entry that survives compaction, and unpacks a run that survives only in part. A run that survives whole stays
+   * packed, so that a snapshot takes it over and its old file can be closed.
+   */
+  #splitAt(
+    entries: Entry[],
+    compactRevision: number,
+  ): { readonly keepFrom: number; readonly unpacked?: Run | undefined } {
+    const index = indexAt(entries, compactRevision);
+    const unpacked = this.#unpackAt(entries, compactRevision);
+    const keepFrom = firstKept(entries, compactRevision);
+    if (unpacked === undefined || keepFrom > index) return { keepFrom, unpacked };
+    entries.splice(index, unpacked.count, unpacked);
+    return { keepFrom };
   }
 
   /** If the key's state at revision `main` is in a run, replaces that run with its versions. @returns the replaced run */

@@ -1,5 +1,5 @@
-import type { Buffer } from 'node:buffer';
 import sortedBtree from 'sorted-btree';
+import type { Place, StoredBytes } from '../codec/extent.ts';
 import type { LeaseStore } from '../lease/lease-store.ts';
 import { History, type Change } from './history.ts';
 import { KeyRecord } from './key-record.ts';
@@ -14,7 +14,7 @@ import {
   type Refusal,
 } from './operation.ts';
 import type { VersionArchive } from './version-archive.ts';
-import { inMemory, sizeOf, type Version } from './version.ts';
+import { ArchivedVersion, sizeOf, type Version } from './version.ts';
 
 const BTree = sortedBtree.default;
 type Tree = InstanceType<typeof BTree<string, KeyRecord>>;
@@ -37,16 +37,18 @@ export class MvccStore implements Disposable {
   #sizeBytes = 0;
   /** The changes of the open transaction. */
   #changes: Version[] = [];
-  /** Number of readers, such as snapshots, that block physical compaction. */
-  #pins = 0;
-  readonly #archive: VersionArchive | undefined;
+  /** The log entry of the open transaction. */
+  #stored: StoredBytes | undefined;
+  /** Readers, such as snapshots, in the order of their start. Physical compaction stops at the revision of the first. */
+  readonly #pins = new Set<{ readonly compactRevision: number }>();
+  readonly archive: VersionArchive | undefined;
   /** The changes collected during a restore, from which `finishRestore` rebuilds the history. */
   #restored: Change[] = [];
   #isDisposed = false;
 
   /** Without `archive` all versions stay in memory. */
   constructor(leases: LeaseStore, archive?: VersionArchive) {
-    this.#archive = archive;
+    this.archive = archive;
     this.leases = leases;
   }
 
@@ -67,7 +69,7 @@ export class MvccStore implements Disposable {
 
   /** `sizeBytes` without the large values, which are on disk. */
   get heapBytes(): number {
-    return this.#sizeBytes - (this.#archive?.savedBytes ?? 0);
+    return this.#sizeBytes - (this.archive?.savedBytes ?? 0);
   }
 
   /** Number of keys that have at least one uncompacted version. */
@@ -85,9 +87,15 @@ export class MvccStore implements Disposable {
     return this.#changes.length === 0 ? this.#revision : this.#revision + 1;
   }
 
+  /** Names the log entry that the next transaction's values are views of, so that large ones need not stay in memory. */
+  begin(stored: StoredBytes | undefined): void {
+    this.#stored = stored;
+  }
+
   /** Commits the open transaction and returns its changes. The revision advances only if there are any. */
   commit(): readonly Version[] {
     const changes = this.#changes;
+    this.#stored = undefined;
     if (changes.length === 0) return changes;
     this.#revision++;
     this.#changes = [];
@@ -101,13 +109,13 @@ export class MvccStore implements Disposable {
 
   /** Returns the version that a history entry refers to, or undefined if it is compacted. */
   versionOf({ key, main, sub }: Change): Version | undefined {
-    return inMemory(this.#tree.get(key)?.writtenAt(main, sub));
+    return this.#tree.get(key)?.writtenAt(main, sub);
   }
 
   /** Returns the key's version at the revision before `change`, unless the key did not exist or that revision is compacted. */
   previousOf(change: Version): Version | undefined {
     if (change.main - 1 < this.#compactRevision) return undefined;
-    return inMemory(this.get(change.key, change.main - 1));
+    return this.get(change.key, change.main - 1);
   }
 
   /** Calls `visit` with each key that exists in `range` at `revision`, in order, until it returns false. */
@@ -150,7 +158,12 @@ export class MvccStore implements Disposable {
       lease,
       value: operation.ignoreValue && previous !== undefined ? previous.value : operation.value.toString('latin1'),
     };
-    this.#append(record, version, operation.ignoreValue ? undefined : operation.value);
+    const archived = operation.ignoreValue
+      ? previous instanceof ArchivedVersion
+        ? this.archive?.keepAt(version, previous)
+        : undefined
+      : this.archive?.keep(version, operation.value, this.#stored);
+    this.#append(record, version, archived);
     this.leases.move(key, previous?.lease ?? 0n, lease);
     return { type: 'put', revision: main, previous: operation.prevKv ? previous : undefined };
   }
@@ -190,43 +203,44 @@ export class MvccStore implements Disposable {
     return undefined;
   }
 
-  /**
-   * Runs one step of physical compaction, over at most COMPACTION_STEP_CHANGES changes. Returns whether more work remains. Does
-   * nothing while the store is pinned.
-   */
+  /** Runs one step of physical compaction, over at most COMPACTION_STEP_CHANGES changes. Returns whether it can go on. */
   compactStep(): boolean {
-    if (this.#pins > 0) return false;
+    const revision = this.#prunableRevision;
     // Only a later put or delete makes a version obsolete, so the history names every key that needs pruning.
     for (let i = 0; i < COMPACTION_STEP_CHANGES; i++) {
-      const oldest = this.history.oldestBefore(this.#compactRevision);
-      if (oldest === undefined) return this.#archive?.defragmentStep() ?? false;
+      const oldest = this.history.oldestBefore(revision);
+      if (oldest === undefined) return false;
       this.history.dropOldest();
-      this.#prune(oldest.key);
+      this.#prune(oldest.key, revision);
     }
     return true;
   }
 
   /** Prunes the keys changed at the compacted revision itself; their changes stay in the history. */
   pruneAtCompactRevision(): void {
-    if (this.#pins > 0) return;
-    for (const change of this.history.from(this.#compactRevision)) {
-      if (change.main !== this.#compactRevision) break;
-      this.#prune(change.key);
+    const revision = this.#prunableRevision;
+    for (const change of this.history.from(revision)) {
+      if (change.main !== revision) break;
+      this.#prune(change.key, revision);
     }
   }
 
-  /** True while a reader blocks physical compaction. */
-  get pinned(): boolean {
-    return this.#pins > 0;
+  get #prunableRevision(): number {
+    const [oldest] = this.#pins;
+    return oldest?.compactRevision ?? this.#compactRevision;
   }
 
-  /** Blocks physical compaction until the returned function is called. */
+  /** True while a reader holds up physical compaction. */
+  get pinned(): boolean {
+    return this.#prunableRevision < this.#compactRevision;
+  }
+
+  /** Keeps the versions that are readable now until the returned function is called. Earlier compactions still complete. */
   pin(): () => void {
-    this.#pins++;
-    let pinned = true;
+    const pin = { compactRevision: this.#compactRevision };
+    this.#pins.add(pin);
     return () => {
-      if (pinned) this.#pins--;
-      pinned = false;
+      this.#pins.delete(pin);
       if (this.#isDisposed) this[Symbol.dispose]();
     };
   }
@@ -234,14 +248,14 @@ export class MvccStore implements Disposable {
   /** Closes the archive once no pinned reader needs it. */
   [Symbol.dispose](): void {
     this.#isDisposed = true;
-    if (this.#pins === 0) this.#archive?.[Symbol.dispose]();
+    if (this.#pins.size === 0) this.archive?.[Symbol.dispose]();
   }
 
-  /** Loads one key's versions from a snapshot. `finishRestore` adds them to the history. */
-  restoreRecord(key: string, versions: readonly Version[]): void {
+  /** Loads one key's versions from a snapshot, in which they start at `places`. `finishRestore` adds them to the history. */
+  restoreRecord(key: string, versions: readonly Version[], places?: readonly Place[]): void {
     let record: KeyRecord | undefined;
-    for (const version of versions) {
-      record = this.#keep(record, version);
+    for (const [i, version] of versions.entries()) {
+      record = this.#keep(record, version, places?.[i]);
       this.#restored.push({ key, main: version.main, sub: version.sub });
     }
   }
@@ -269,28 +283,27 @@ export class MvccStore implements Disposable {
     this.leases.move(version.key, version.lease, 0n);
   }
 
-  #append(record: KeyRecord | undefined, version: Version, value?: Buffer): void {
-    this.#keep(record, version, value);
+  #append(record: KeyRecord | undefined, version: Version, archived?: Version): void {
+    this.#keep(record, archived ?? version);
     this.#changes.push(version);
     this.history.push(version);
   }
 
-  #keep(record: KeyRecord | undefined, written: Version, value?: Buffer): KeyRecord {
-    const version = this.#archive?.keep(written, value) ?? written;
+  #keep(record: KeyRecord | undefined, version: Version, place?: Place): KeyRecord {
     this.#sizeBytes += sizeOf(version);
     if (record !== undefined) {
-      record.push(version);
+      record.push(version, place);
       return record;
     }
-    const created = new KeyRecord(version, this.#archive);
+    const created = new KeyRecord(version, this.archive);
     this.#tree.set(version.key, created);
     return created;
   }
 
-  #prune(key: string): void {
+  #prune(key: string, revision: number): void {
     const record = this.#tree.get(key);
     if (record === undefined) return;
-    this.#sizeBytes -= record.prune(this.#compactRevision);
+    this.#sizeBytes -= record.prune(revision);
     if (record.isEmpty) this.#tree.delete(key);
   }
 }

@@ -1,90 +1,76 @@
 import { Buffer } from 'node:buffer';
 import { BinaryReader, BinaryWriter } from '../codec/binary.ts';
-import { ArchivedVersion, readVersion, sizeOf, writeVersion, type ValueSource, type Version } from './version.ts';
+import { checksumOf, extentOf, type ByteSource, type Extent, type Place, type StoredBytes } from '../codec/extent.ts';
+import { SlabAllocator } from '../codec/slab-allocator.ts';
+import { Archived, ArchivedVersion, readVersion, sizeOf, writeVersion, type Version } from './version.ts';
 
 /** Minimum size of a run. A run costs about 100 bytes of heap, and each key keeps up to this many unarchived bytes in memory. */
 const RUN_BYTES_MIN = 4096;
 /** A value of this size is archived as soon as it is written. A smaller one costs little more than its ArchivedVersion would. */
 const VALUE_BYTES_MIN = 512;
-/** The cache holds the values that were read last. Beyond it, the kernel's page cache keeps as much as there is room for. */
-const CACHE_BYTES = 2 << 20;
-/** Limits of one step of defragmentation. */
-const STEP_VALUES = 1000;
-const STEP_BYTES = 256 << 10;
-
-/** Off-heap byte storage. It need not be durable, because the WAL and snapshots hold the same versions. */
-export interface Scratch extends Disposable {
-  /** Stores a copy of `bytes`. @returns its position */
-  append(bytes: Buffer): number;
-  /** Returns stored bytes, valid until the next read. */
-  read(position: number, length: number): Buffer;
-  release(position: number, length: number): void;
-  /** Whether these bytes keep several times their size from being reused. */
-  isFragment(position: number, length: number): boolean;
-}
 
 /** Consecutive small, superseded versions of one key, stored off the heap in the snapshot encoding. */
-export class Run {
+export class Run extends Archived {
   /** The revision of the run's first version. */
   readonly main: number;
   readonly count: number;
   /** The versions' contribution to the store's size. */
   readonly sizeBytes: number;
-  readonly #scratch: Scratch;
-  readonly #position: number;
-  readonly #length: number;
 
-  constructor(versions: readonly Version[], encoded: Buffer, scratch: Scratch) {
+  constructor(versions: readonly Version[], extent: Extent) {
+    super(extent);
     this.main = (versions[0] as Version).main;
     this.count = versions.length;
     this.sizeBytes = versions.reduce((sum, each) => sum + sizeOf(each), 0);
-    this.#scratch = scratch;
-    this.#position = scratch.append(encoded);
-    this.#length = encoded.length;
-  }
-
-  encoded(): Buffer {
-    return this.#scratch.read(this.#position, this.#length);
   }
 
   unpack(key: string): Version[] {
-    const reader = new BinaryReader(this.encoded());
+    const reader = new BinaryReader(this.bytes());
     return Array.from({ length: this.count }, () => readVersion(reader, key));
-  }
-
-  release(): void {
-    this.#scratch.release(this.#position, this.#length);
   }
 }
 
 export const isRun = (entry: Version | Run): entry is Run => entry instanceof Run;
 
+/** Holds a run until a snapshot does. The WAL has its versions too, but neither together nor in this encoding. */
+class UnsavedRun implements ByteSource {
+  readonly #bytes: Buffer;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  retain(): void {}
+
+  release(): void {}
+
+  read(): Buffer {
+    return this.#bytes;
+  }
+}
+
 interface VersionArchiveOptions {
   readonly runBytesMin?: number;
   readonly valueBytesMin?: number;
-  readonly cacheBytes?: number;
 }
 
-/** Moves data off the heap: each large value, and runs of small versions once they are superseded. */
-export class VersionArchive implements ValueSource, Disposable {
+/**
+ * Keeps data off the heap: each large value, and runs of small versions once they are superseded. It writes nothing. A value is read
+ * from its entry in the WAL, and later from the latest snapshot.
+ */
+export class VersionArchive implements Disposable {
   readonly runBytesMin: number;
   readonly #valueBytesMin: number;
-  readonly #scratch: Scratch;
   readonly #writer = new BinaryWriter();
-  readonly #archived = new Set<ArchivedVersion>();
-  /** The versions that the current pass of defragmentation has yet to check. */
-  #unchecked: ArchivedVersion[] = [];
-  /** Filled from the start, and emptied as a whole when it is full. */
-  readonly #cache: Buffer;
-  readonly #cacheOffsets = new Map<ArchivedVersion, number>();
-  #cacheEnd = 0;
+  readonly #slabs = new SlabAllocator();
+  /** The number of items in each retained source. */
+  readonly #counts = new Map<ByteSource, number>();
   #savedBytes = 0;
+  #isDisposed = false;
 
-  constructor(scratch: Scratch, options: VersionArchiveOptions = {}) {
-    this.#scratch = scratch;
+  constructor(options: VersionArchiveOptions = {}) {
     this.runBytesMin = options.runBytesMin ?? RUN_BYTES_MIN;
     this.#valueBytesMin = options.valueBytesMin ?? VALUE_BYTES_MIN;
-    this.#cache = Buffer.allocUnsafeSlow(options.cacheBytes ?? CACHE_BYTES);
   }
 
   /** The heap that archiving values saves. Each still counts with the minimum size, for its bookkeeping. */
@@ -92,64 +78,62 @@ export class VersionArchive implements ValueSource, Disposable {
     return this.#savedBytes;
   }
 
-  /** Returns the form in which the store keeps a new version. `bytes` is its value, if the caller already has it as a Buffer. */
-  keep(version: Version, bytes?: Buffer): Version {
-    if (version.value.length < this.#valueBytesMin) return version;
-    const position = this.#scratch.append(bytes ?? Buffer.from(version.value, 'latin1'));
-    const archived = new ArchivedVersion(version, position, this);
-    this.#archived.add(archived);
-    this.#savedBytes += archived.valueLength - this.#valueBytesMin;
-    return archived;
+  /** Archives a version whose `value` is a view of `stored`. @returns undefined if the value must stay in memory */
+  keep(version: Omit<Version, 'value'>, value: Buffer, stored: StoredBytes | undefined): ArchivedVersion | undefined {
+    const extent = value.length < this.#valueBytesMin ? undefined : stored && extentOf(value, stored);
+    return extent && this.keepAt(version, extent);
   }
 
-  bytesOf(version: ArchivedVersion): Buffer {
-    const offset = this.#cacheOffsets.get(version);
-    if (offset !== undefined) return this.#cache.subarray(offset, offset + version.valueLength);
-    const bytes = this.#scratch.read(version.position, version.valueLength);
-    if (bytes.length > this.#cache.length) return bytes;
-    if (this.#cacheEnd + bytes.length > this.#cache.length) {
-      this.#cacheOffsets.clear();
-      this.#cacheEnd = 0;
-    }
-    this.#cacheOffsets.set(version, this.#cacheEnd);
-    this.#cacheEnd += bytes.copy(this.#cache, this.#cacheEnd);
-    return bytes;
+  keepAt(version: Omit<Version, 'value'>, value: Extent): ArchivedVersion {
+    this.#count(value.source, 1);
+    this.#savedBytes += value.length - this.#valueBytesMin;
+    return new ArchivedVersion(version, value);
   }
 
-  release(entry: Version | Run): void {
-    if (isRun(entry)) entry.release();
-    else if (entry instanceof ArchivedVersion && this.#archived.delete(entry)) {
-      this.#scratch.release(entry.position, entry.valueLength);
-      this.#savedBytes -= entry.valueLength - this.#valueBytesMin;
-    }
-  }
-
-  /**
-   * Moves some values that have outlived their neighbors, which would otherwise each hold a page of the scratch file indefinitely.
-   * @returns whether the pass has more steps
-   */
-  defragmentStep(): boolean {
-    if (this.#unchecked.length === 0) this.#unchecked = [...this.#archived];
-    for (let count = 0, bytes = 0; count < STEP_VALUES && bytes < STEP_BYTES; count++) {
-      const version = this.#unchecked.pop();
-      if (version === undefined) break;
-      const { position, valueLength } = version;
-      if (!this.#archived.has(version) || !this.#scratch.isFragment(position, valueLength)) continue;
-      version.position = this.#scratch.append(this.#scratch.read(position, valueLength));
-      this.#scratch.release(position, valueLength);
-      bytes += valueLength;
-    }
-    return this.#unchecked.length > 0;
-  }
-
-  pack(versions: readonly Version[]): Run {
+  /** `end` is where the versions end in the snapshot that they were loaded from, if any. */
+  pack(versions: readonly Version[], end?: Place): Run {
     this.#writer.reset();
     for (const version of versions) writeVersion(this.#writer, version);
-    return new Run(versions, this.#writer.view(), this.#scratch);
+    const encoded = this.#writer.view();
+    const { length } = encoded;
+    const source = end?.source ?? new UnsavedRun(this.#slabs.copy(Buffer.from(encoded)));
+    this.#count(source, 1);
+    return new Run(versions, {
+      source,
+      position: (end?.position ?? length) - length,
+      length,
+      checksum: checksumOf(encoded),
+    });
+  }
+
+  /** Reads an item from a newer copy from now on. */
+  move(item: Archived, source: ByteSource, position: number): void {
+    if (item.isReleased || this.#isDisposed) return;
+    this.#count(source, 1);
+    this.#count(item.source, -1);
+    item.source = source;
+    item.position = position;
+  }
+
+  release(entry: Version | Archived): void {
+    if (!(entry instanceof Archived)) return;
+    entry.isReleased = true;
+    this.#count(entry.source, -1);
+    if (entry instanceof ArchivedVersion) this.#savedBytes -= entry.length - this.#valueBytesMin;
   }
 
   [Symbol.dispose](): void {
-    this.#archived.clear();
-    this.#scratch[Symbol.dispose]();
+    this.#isDisposed = true;
+    for (const source of this.#counts.keys()) source.release();
+    this.#counts.clear();
+  }
+
+  #count(source: ByteSource, change: 1 | -1): void {
+    const before = this.#counts.get(source) ?? 0;
+    if (before === 0) source.retain();
+    this.#counts.set(source, before + change);
+    if (before + change > 0) return;
+    this.#counts.delete(source);
+    source.release();
   }
 }

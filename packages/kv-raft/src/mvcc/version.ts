@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import type { BinaryReader, BinaryWriter } from '../codec/binary.ts';
+import type { ByteSource, Extent } from '../codec/extent.ts';
 
 /**
  * The state of one key as written at revision `main`/`sub`. Versions are immutable, so readers, watchers and snapshots can share
@@ -24,59 +25,54 @@ export interface Version {
   readonly value: string;
 }
 
-/** Holds the values of archived versions. */
-export interface ValueSource {
-  bytesOf(version: ArchivedVersion): Buffer;
+/** Bytes of the store that are not on the heap. The archive changes their place when a snapshot copies them. */
+export class Archived implements Extent {
+  source: ByteSource;
+  position: number;
+  readonly length: number;
+  readonly checksum: number;
+  isReleased = false;
+
+  constructor({ source, position, length, checksum }: Extent) {
+    this.source = source;
+    this.position = position;
+    this.length = length;
+    this.checksum = checksum;
+  }
+
+  /** The result is valid until the next read of archived bytes. */
+  bytes(): Buffer {
+    return this.source.read(this);
+  }
 }
 
-/**
- * A version whose value is read from the archive on each access. The access can throw once compaction has removed the version, so a
- * holder that cannot fail takes a copy with `inMemory`.
- */
-export class ArchivedVersion implements Version {
+/** A version whose value is read from the archive on each access. The access can throw once compaction has removed the version. */
+export class ArchivedVersion extends Archived implements Version {
   readonly key: string;
   readonly main: number;
   readonly sub: number;
   readonly create: number;
   readonly version: number;
   readonly lease: bigint;
-  readonly valueLength: number;
-  /** The archive changes this when it moves the value. */
-  position: number;
-  readonly #source: ValueSource;
 
-  constructor(from: Version, position: number, source: ValueSource) {
+  constructor(from: Omit<Version, 'value'>, value: Extent) {
+    super(value);
     this.key = from.key;
     this.main = from.main;
     this.sub = from.sub;
     this.create = from.create;
     this.version = from.version;
     this.lease = from.lease;
-    this.valueLength = from.value.length;
-    this.position = position;
-    this.#source = source;
   }
 
   get value(): string {
     return this.bytes().toString('latin1');
   }
-
-  /** The value without a copy on the heap, valid until the archive's next read. */
-  bytes(): Buffer {
-    return this.#source.bytesOf(this);
-  }
-}
-
-/** Returns a version that stays readable after compaction. */
-export function inMemory(from: Version | undefined): Version | undefined {
-  if (!(from instanceof ArchivedVersion)) return from;
-  const { key, main, sub, create, version, lease, value } = from;
-  return { key, main, sub, create, version, lease, value };
 }
 
 /** The length of a value, without reading it from the archive. */
 export function valueLength(version: Version): number {
-  return version instanceof ArchivedVersion ? version.valueLength : version.value.length;
+  return version instanceof ArchivedVersion ? version.length : version.value.length;
 }
 
 /** A copy of a value's bytes. */
@@ -96,8 +92,10 @@ export function sizeOf(version: Version): number {
  * Writes a version in the snapshot encoding, which omits the key:
  *
  *   version  = flags:u8 (1 has a lease)  main:uvarint  sub:uvarint  create:uvarint  version:uvarint  value:bytes  [lease:i64]
+ *
+ * @returns the writer's offset at the end of the value
  */
-export function writeVersion(writer: BinaryWriter, version: Version): void {
+export function writeVersion(writer: BinaryWriter, version: Version): number {
   writer.u8(version.lease === 0n ? 0 : 1);
   writer.uvarint(version.main);
   writer.uvarint(version.sub);
@@ -105,18 +103,31 @@ export function writeVersion(writer: BinaryWriter, version: Version): void {
   writer.uvarint(version.version);
   if (version instanceof ArchivedVersion) writer.bytes(version.bytes());
   else writer.latin1(version.value);
+  const valueEnd = writer.length;
   if (version.lease !== 0n) writer.i64(version.lease);
+  return valueEnd;
 }
 
-export function readVersion(reader: BinaryReader, key: string): Version {
+/** `archive` gets a view of the value, and may return a version that does not hold it in memory. */
+export function readVersion(
+  reader: BinaryReader,
+  key: string,
+  archive?: (version: Omit<Version, 'value'>, value: Buffer) => Version | undefined,
+): Version {
   const flags = reader.u8();
-  return {
+  const version = {
     key,
     main: reader.uvarint(),
     sub: reader.uvarint(),
     create: reader.uvarint(),
     version: reader.uvarint(),
-    value: reader.latin1(),
-    lease: (flags & 1) === 0 ? 0n : reader.i64(),
+    lease: 0n,
+    value: '',
   };
+  const value = reader.view();
+  if ((flags & 1) !== 0) version.lease = reader.i64();
+  const archived = archive?.(version, value);
+  if (archived !== undefined) return archived;
+  version.value = value.toString('latin1');
+  return version;
 }

@@ -12,7 +12,7 @@ export interface LogPosition {
   readonly index: number;
 }
 
-/** The state that a peer reports to a member that starts without a log. */
+/** The state that a peer reports to a member that starts without a log, or whose disk is full. */
 export interface PeerReport extends RemoteCluster {
   readonly memberId: bigint;
   /**
@@ -26,9 +26,11 @@ export interface PeerReport extends RemoteCluster {
   readonly isReconfiguring: boolean;
   /** The last entry on the peer's disk. Older releases do not report it. */
   readonly lastEntry: LogPosition | undefined;
+  /** Whether the peer's disk has little room for writes. Default false. */
+  readonly isDiskLow?: boolean;
 }
 
-/** Exchanges peer reports on behalf of a member without a log, before it joins Raft. */
+/** Exchanges peer reports outside of Raft, which a member without a log has yet to join. */
 export interface Discovery {
   /** Returns the report from the first URL that responds, or undefined if none does. Never rejects. */
   fetchReport(peerUrls: readonly string[], options: { readonly signal: AbortSignal }): Promise<PeerReport | undefined>;

@@ -42,11 +42,23 @@ const kinds = [
 const kindOf = Object.fromEntries(kinds.map((kind, i) => [kind, i])) as Record<MessageType, number>;
 const entryTypes = ['normal', 'conf-change'] as const satisfies readonly EntryType[];
 const reasons = ['no-leader', 'transferring', 'too-many-requests', 'conf-change-pending', 'learner-not-ready'] as const;
+/** Enough for the fixed fields of any frame. */
+const FRAME_HEAD_BYTES = 64;
 const ENTRY_BYTES_MIN = 13;
 const PROPOSAL_BYTES_MIN = 5;
 
 /** Maximum frame size, far above what the message size limits allow. */
 export const FRAME_BYTES_MAX = 64 << 20;
+
+/** Estimates the size of the messages' frames, so that a writer need not grow while it copies their entries. */
+export function estimateFrameBytes(messages: readonly Message[]): number {
+  let bytes = messages.length * FRAME_HEAD_BYTES;
+  for (const message of messages) {
+    if (message.type === 'MsgApp') for (const { data } of message.entries) bytes += ENTRY_BYTES_MIN + data.length;
+    if (message.type === 'MsgProp') for (const { data } of message.proposals) bytes += PROPOSAL_BYTES_MIN + data.length;
+  }
+  return bytes;
+}
 
 /** Appends `message` to `writer` as a length-prefixed frame. */
 export function writeFrame(writer: ByteWriter, message: Message): void {
@@ -171,8 +183,11 @@ function readMessage(reader: ByteReader): Message {
 function readEntries(reader: ByteReader, previous: number): readonly Entry[] {
   const count = reader.count(ENTRY_BYTES_MIN);
   const entries: Entry[] = [];
-  for (let index = previous + 1; index <= previous + count; index++)
-    entries.push({ index, term: reader.u53(), ...readProposal(reader) });
+  for (let index = previous + 1; index <= previous + count; index++) {
+    const term = reader.u53();
+    const { type, data } = readProposal(reader);
+    entries.push({ index, term, type, data });
+  }
   return entries;
 }
 

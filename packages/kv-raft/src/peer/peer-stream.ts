@@ -14,7 +14,7 @@ import {
 import { ByteWriter } from '../codec/bytes.ts';
 import type { Message } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
-import { writeFrame } from './message-codec.ts';
+import { estimateFrameBytes, writeFrame } from './message-codec.ts';
 import {
   CLUSTER_HEADER,
   FROM_HEADER,
@@ -106,7 +106,7 @@ export class PeerStream {
   send(messages: readonly Message[]): boolean {
     const request = this.#request;
     if (!this.#isOpen || request === undefined || request.writableLength > QUEUE_BYTES_MAX) return false;
-    const writer = new ByteWriter(messages.length * 64);
+    const writer = new ByteWriter(estimateFrameBytes(messages));
     for (const message of messages) writeFrame(writer, message);
     request.write(writer.view());
     return true;

@@ -1,6 +1,6 @@
 /*
  * members := [{ id, name, peerURLs, clientURLs, isLearner }]
- * report  := { clusterID, memberID, phase, members, participants: [id], isReconfiguring, lastEntry: { term, index } }
+ * report  := { clusterID, memberID, phase, members, participants: [id], isReconfiguring, lastEntry: { term, index }, isDiskLow }
  *
  * Both are JSON; IDs are hexadecimal strings.
  */
@@ -13,7 +13,7 @@ export function encodeMembers(members: readonly MemberInfo[]): string {
 }
 
 export function encodeReport(report: PeerReport): string {
-  const { phase, isReconfiguring, lastEntry } = report;
+  const { phase, isReconfiguring, lastEntry, isDiskLow } = report;
   return JSON.stringify({
     clusterID: idText(report.clusterId),
     memberID: idText(report.memberId),
@@ -22,6 +22,7 @@ export function encodeReport(report: PeerReport): string {
     participants: report.participants.map(idText),
     isReconfiguring,
     lastEntry,
+    isDiskLow,
   });
 }
 
@@ -56,6 +57,7 @@ export function decodeReport(text: string): PeerReport {
     participants: listOf(json.participants).map(decodeId),
     isReconfiguring,
     lastEntry: { term, index },
+    ...(json.isDiskLow === true ? { isDiskLow: true } : {}),
   };
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { ArchivedEntry, EntryArchive } from './entry-archive.ts';
+import { SlabAllocator } from '../codec/slab-allocator.ts';
+import { archiveEntry, readEntry, type ArchivedEntry, type EntryArchive } from './entry-archive.ts';
 import type { Entry, SnapshotMetadata } from './message.ts';
-import { SlabAllocator } from './slab-allocator.ts';
 
 /** Per-entry overhead in a message or the WAL, in addition to the entry's data. */
 const ENTRY_OVERHEAD_BYTES = 24;
@@ -58,7 +58,6 @@ export class RaftLog {
     this.#applying = snapshot.index;
     this.stableIndex = snapshot.index;
     this.#writing = snapshot.index;
-    // These entries need no copy into slabs: their data are already views of large buffers.
     this.#entries = [...entries];
     this.stableIndex = this.lastIndex;
     this.#writing = this.lastIndex;
@@ -106,7 +105,7 @@ export class RaftLog {
   }
 
   #truncateAfter(index: number): void {
-    this.#releaseArchived(this.#entries.splice(index - this.#compactedIndex));
+    this.#entries.length = index - this.#compactedIndex;
     this.stableIndex = Math.min(this.stableIndex, index);
     this.#writing = Math.min(this.#writing, index);
     // Cap in-flight writes at the truncation point. Their acknowledgments must not mark the replacement entries as stable, even
@@ -163,11 +162,14 @@ export class RaftLog {
     return this.#read(start, end);
   }
 
+  /** Reads one entry at a time, because after a restart the log can be as large as the store. */
+  *entriesFrom(from: number): Generator<Entry, void, undefined> {
+    for (let index = from; index <= this.lastIndex; index++) yield* this.slice(index, 0);
+  }
+
   /** The entries between two positions of #entries, with their data. */
   #read(start: number, end?: number): readonly Entry[] {
-    return this.#entries
-      .slice(start, end)
-      .map((entry) => ('data' in entry ? entry : (this.#archive as EntryArchive).unpack(entry)));
+    return this.#entries.slice(start, end).map(readEntry);
   }
 
   /** Returns the configuration changes at the start of the log, which add the initial members. Empty after compaction. */
@@ -234,7 +236,7 @@ export class RaftLog {
       const entry = this.#entries[at] as Entry | ArchivedEntry;
       if (!('data' in entry)) continue;
       this.#appliedBytes -= entry.data.length;
-      this.#entries[at] = archive.pack(entry);
+      this.#entries[at] = archiveEntry(entry, archive.placeOf(entry.index));
     }
   }
 
@@ -248,14 +250,9 @@ export class RaftLog {
     return bytes;
   }
 
-  #releaseArchived(entries: readonly (Entry | ArchivedEntry)[]): void {
-    for (const entry of entries) if (!('data' in entry)) this.#archive?.release(entry);
-  }
-
   /** Replaces the whole log with a snapshot from the leader. */
   restore(snapshot: SnapshotMetadata): void {
     assert(snapshot.index > this.committed, 'a snapshot must not roll back committed entries');
-    this.#releaseArchived(this.#entries);
     this.#entries = [];
     this.#archivedIndex = snapshot.index;
     this.#appliedBytes = 0;
@@ -285,7 +282,6 @@ export class RaftLog {
     assert(term !== undefined, 'the compaction index must be within the log');
     this.#appliedBytes -= this.#bytesInMemory(this.#compactedIndex, index);
     this.#archivedIndex = Math.max(this.#archivedIndex, index);
-    this.#releaseArchived(this.#entries.slice(0, index - this.#compactedIndex));
     this.#entries = this.#entries.slice(index - this.#compactedIndex);
     this.#compactedIndex = index;
     this.#compactedTerm = term;

@@ -161,9 +161,9 @@ export class Raft {
   }
 
   /** The entries after the applied index, committed or not; undefined while a snapshot is being restored. */
-  get unappliedEntries(): readonly Entry[] | undefined {
+  get unappliedEntries(): Iterable<Entry> | undefined {
     const { log } = this.#state;
-    return log.applied < log.compactedIndex ? undefined : log.slice(log.applied + 1, Number.POSITIVE_INFINITY);
+    return log.applied < log.compactedIndex ? undefined : log.entriesFrom(log.applied + 1);
   }
 
   /** The last entry on this member's disk; term 0 while a snapshot replaces it. */

@@ -1,5 +1,6 @@
 import type { Cancel, Clock } from '@naru/component';
 import type { MvccStore } from '../mvcc/store.ts';
+import { runLater } from './run-later.ts';
 
 /** Retry interval while the store is pinned. */
 const PINNED_RETRY_MS = 100;
@@ -32,7 +33,7 @@ export class Compactor implements Disposable {
   start(): void {
     if (this.#running) return;
     this.#running = true;
-    setImmediate(() => this.#slice());
+    runLater(() => this.#slice());
   }
 
   /** Resolves when physical compaction has caught up with the compaction revision. */
@@ -50,20 +51,20 @@ export class Compactor implements Disposable {
   #slice(): void {
     if (this.#disposed) return;
     const store = this.#store();
-    if (store.pinned) {
-      this.#cancel = this.#clock.after(PINNED_RETRY_MS, () => this.#slice());
-      return;
-    }
     const until = this.#clock.monotonic() + SLICE_MS;
     const sizeBytes = store.sizeBytes;
     let more = true;
     while (more && this.#clock.monotonic() < until) more = store.compactStep();
     this.#freedBytes += sizeBytes - store.sizeBytes;
     if (more) {
-      setImmediate(() => this.#slice());
+      runLater(() => this.#slice());
       return;
     }
     store.pruneAtCompactRevision();
+    if (store.pinned) {
+      this.#cancel = this.#clock.after(PINNED_RETRY_MS, () => runLater(() => this.#slice()));
+      return;
+    }
     this.#running = false;
     this.#freed(this.#freedBytes);
     this.#freedBytes = 0;

@@ -114,14 +114,16 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
   const app = newServer(options, streams);
   // Parse every content type as JSON, as etcd does. curl defaults to application/x-www-form-urlencoded.
   app.removeAllContentTypeParsers();
-  app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => {
-    try {
-      // An empty body is the empty message.
-      done(null, (body as string).trim() === '' ? {} : JSON.parse(body as string));
-    } catch (error) {
-      done(jsonError(error), undefined);
-    }
-  });
+  // fastify caches the lookup only for a named type.
+  for (const type of ['application/json', '*'])
+    app.addContentTypeParser(type, { parseAs: 'string' }, (_request, body, done) => {
+      try {
+        // An empty body is the empty message.
+        done(null, (body as string).trim() === '' ? {} : JSON.parse(body as string));
+      } catch (error) {
+        done(jsonError(error), undefined);
+      }
+    });
   app.setErrorHandler((error, request, reply) => {
     const known = toEtcdError(error, options.logger, request.url);
     sendJson(reply.code(known.httpStatus), encodeError(known));
@@ -131,8 +133,9 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
     if (!adminOnly.has(route.url)) return;
     route.preHandler = async (request) => await guard.checkAdmin(credentialsOf(request));
   });
-  app.addHook('preHandler', async (request) => {
+  app.addHook('preHandler', (request, _reply, done) => {
     if (request.method === 'POST') options.cluster.checkLearnerSupports(request.url, request.body);
+    done();
   });
   addCalls(app, options);
   addBatchRoute(app, options);
@@ -192,12 +195,14 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
       const text = await call(request.body ?? {}, credentialsOf(request));
       // Bypass fastify: Node sends the headers and a string body in one write, whereas a Buffer body would take a second.
       reply.hijack();
+      const bytes = Buffer.byteLength(text);
       reply.raw.writeHead(200, {
         'content-type': 'application/json',
-        'content-length': Buffer.byteLength(text),
+        'content-length': bytes,
         [etcd.BATCH_HEADER]: '1',
       });
-      reply.raw.end(text);
+      // ASCII is the same in both encodings, and Node copies latin1 without scanning it.
+      reply.raw.end(text, bytes === text.length ? 'latin1' : 'utf8');
     });
   app.post('/v3/maintenance/snapshot', async (_request, reply) => {
     await reply.header('content-type', 'application/json').send(Readable.from(snapshotLines(maintenance)));

@@ -84,8 +84,7 @@ export class KvServer {
     const operation = putOperation(request);
     this.#check(operation);
     this.counters.put++;
-    await this.#quota.check(operation);
-    const result = await this.#proposer.propose<'put'>(operation, credentials);
+    const result = await this.#quota.admit(operation, () => this.#proposer.propose<'put'>(operation, credentials));
     return putResponse(result, this.#proposer.header(result.revision));
   }
 
@@ -144,8 +143,8 @@ export class KvServer {
   }
 
   async #writeTxn(operation: TxnOperation, credentials: Credentials | undefined): Promise<TxnResult> {
-    if (mayPut(operation)) await this.#quota.check(operation);
-    return await this.#proposer.propose<'txn'>(operation, credentials);
+    const write = (): Promise<TxnResult> => this.#proposer.propose<'txn'>(operation, credentials);
+    return await (mayPut(operation) ? this.#quota.admit(operation, write) : write());
   }
 
   async #checkAccess(operation: Operation, credentials: Credentials | undefined): Promise<void> {

@@ -13,6 +13,7 @@ import { clusterTime, type Cancel, type Clock, type Logger } from '@naru/compone
 import { refuseLeaseKeys } from '../state-machine/access.ts';
 import type { AuthGuard, Credentials } from './auth-guard.ts';
 import type { Proposer } from './proposer.ts';
+import type { Quota } from './quota.ts';
 import type { KvStateMachine } from '../state-machine/state-machine.ts';
 
 /** etcd's maximum lease TTL in seconds, about 285 years. */
@@ -27,6 +28,7 @@ export class LeaseServer implements Disposable {
   readonly counters = { granted: 0, revoked: 0, renewed: 0, expired: 0 };
   readonly #proposer: Proposer;
   readonly #machine: KvStateMachine;
+  readonly #quota: Quota;
   readonly #guard: AuthGuard;
   readonly #clock: Clock;
   readonly #ttlMin: number;
@@ -39,6 +41,7 @@ export class LeaseServer implements Disposable {
   constructor(options: {
     readonly proposer: Proposer;
     readonly machine: KvStateMachine;
+    readonly quota: Quota;
     readonly guard: AuthGuard;
     readonly clock: Clock;
     /** Minimum TTL in seconds, so that a lease outlasts an election. */
@@ -47,6 +50,7 @@ export class LeaseServer implements Disposable {
   }) {
     this.#proposer = options.proposer;
     this.#machine = options.machine;
+    this.#quota = options.quota;
     this.#guard = options.guard;
     this.#clock = clusterTime(options.clock);
     this.#ttlMin = options.ttlMin;
@@ -56,6 +60,7 @@ export class LeaseServer implements Disposable {
 
   async grant(request: LeaseGrantRequest, credentials?: Credentials): Promise<LeaseGrantResponse> {
     if (request.ttl > TTL_MAX) throw new EtcdError('leaseTtlTooLarge');
+    await this.#quota.checkAlarm();
     const id = request.id === undefined || request.id === 0n ? newLeaseId() : request.id;
     const ttl = Math.max(request.ttl, this.#ttlMin);
     const result = await this.#proposer.propose<'done'>({ type: 'leaseGrant', id, ttl }, credentials);

@@ -73,12 +73,14 @@ export class Proposer implements Disposable {
     this.pending++;
     try {
       for (let revision = -1; ;) {
-        const origin = await this.#originOf(credentials);
+        let origin: Origin = 'anonymous';
+        if (credentials === 'cluster') origin = 'cluster';
+        else if (this.#guard.enabled) origin = (await this.#guard.infoOf(credentials)) ?? 'anonymous';
         const result = await this.#proposeOnce(command, origin, options.term);
         if (result.type !== 'error') return result as Extract<Applied, { readonly type: T }>;
         // The auth store changed between authentication and apply. The command had no effect, so authenticate again and retry.
-        const outdated = result.code === 'authOldRevision' && typeof origin === 'object' && origin.revision > revision;
-        if (!outdated) throw new EtcdError(result.code);
+        if (result.code !== 'authOldRevision' || typeof origin !== 'object' || origin.revision <= revision)
+          throw new EtcdError(result.code);
         revision = origin.revision;
       }
     } catch (error) {
@@ -89,22 +91,16 @@ export class Proposer implements Disposable {
     }
   }
 
-  async #originOf(credentials: Credentials | 'cluster' | undefined): Promise<Origin> {
-    if (credentials === 'cluster') return 'cluster';
-    if (!this.#guard.enabled) return 'anonymous';
-    return (await this.#guard.infoOf(credentials)) ?? 'anonymous';
-  }
-
-  async #proposeOnce(command: Command, origin: Origin, term: number | undefined): Promise<CommandResult> {
+  #proposeOnce(command: Command, origin: Origin, term: number | undefined): Promise<CommandResult> {
     const data = this.#encoder.encode(command, origin);
     if (data.length > this.#requestBytesMax) throw new EtcdError('requestTooLarge');
-    return await this.#withLeader(async (signal) => await this.#consensus.propose(data, { signal, term }));
+    return this.#withLeader((signal) => this.#consensus.propose(data, { signal, term }));
   }
 
   /** Resolves when this member has applied everything that was committed at the time of the call (ReadIndex). */
   async linearize(): Promise<void> {
     try {
-      await this.#withLeader(async (signal) => await this.#consensus.readIndex({ signal }));
+      await this.#withLeader((signal) => this.#consensus.readIndex({ signal }));
     } catch (error) {
       this.readIndexesFailed++;
       throw error;

@@ -1,4 +1,4 @@
-/** Each response is encoded in memory as a whole, so an oversized one is rejected before encoding starts. */
+/** A unary response is encoded in memory as a whole, so an oversized one is rejected before encoding starts. */
 import { getHeapStatistics } from 'node:v8';
 import { EtcdError } from '@naru/etcd';
 import type { OperationResult } from '../mvcc/operation.ts';
@@ -7,7 +7,7 @@ import { valueLength, type Version } from '../mvcc/version.ts';
 export type WireFormat = 'json' | 'protobuf';
 
 /** etcd's limit for a gRPC message. */
-const PROTOBUF_BYTES_MAX = 2 ** 31 - 1;
+export const PROTOBUF_BYTES_MAX = 2 ** 31 - 1;
 /** A JSON response is one string, and V8's longest is just under 512 MiB. */
 const JSON_BYTES_MAX = 500 * 1024 * 1024;
 /** A JSON response up to this size is sent regardless of the available heap. */
@@ -44,7 +44,10 @@ export function responseSizeError(bytes: number, format: WireFormat): EtcdError 
   if (bytes <= JSON_BYTES_MIN) return undefined;
   const heapBytes = Math.floor(getHeapStatistics().total_available_size / JSON_COPIES);
   const max = format === 'json' ? Math.max(JSON_BYTES_MIN, Math.min(JSON_BYTES_MAX, heapBytes)) : PROTOBUF_BYTES_MAX;
-  if (bytes <= max) return undefined;
+  return bytes <= max ? undefined : tooLargeError(bytes, max);
+}
+
+export function tooLargeError(bytes: number, max: number): EtcdError {
   const message = `grpc: trying to send message larger than max (${bytes} vs. ${max})`;
   return new EtcdError('unknown', { message, grpcCode: 'ResourceExhausted' });
 }

@@ -20,6 +20,7 @@ import { Metrics } from './metrics.ts';
 import { BCRYPT_COST_DEFAULT, Passwords } from './passwords.ts';
 import { Proposer } from './proposer.ts';
 import { Quota } from './quota.ts';
+import { runLater } from './run-later.ts';
 import type { SignedTokens } from './signed-tokens.ts';
 import { KvStateMachine, type CommandResult, type StateMachineEvents } from '../state-machine/state-machine.ts';
 
@@ -67,7 +68,7 @@ export class Replica implements StateMachineEvents, Disposable {
     } = {},
   ) {
     this.machine = new KvStateMachine({ ...options, now: () => clusterTime(clock).monotonic(), events: this });
-    this.hub = new WatchHub(this.machine.store, (step) => void setImmediate(step));
+    this.hub = new WatchHub(this.machine.store, runLater);
     this.reclaimer = new MemoryReclaimer({
       clock,
       appliedIndex: () => this.machine.appliedIndex,
@@ -135,7 +136,7 @@ export class Services implements Disposable {
     });
     const { memberId } = consensus.status();
     const { quotaBackendBytes: bytesMax, quotaHeapBytes: heapBytesMax = bytesMax } = options;
-    const quota = new Quota({ bytesMax, heapBytesMax, proposer, machine, memberId });
+    const quota = new Quota({ bytesMax, heapBytesMax, proposer, machine, memberId, disk: consensus.diskQuota, logger });
     const kv = new KvServer({
       proposer,
       machine,
@@ -152,6 +153,7 @@ export class Services implements Disposable {
     this.auth = new AuthServer({ proposer, machine, guard, passwords, signedTokens });
     this.lease = new LeaseServer({
       proposer,
+      quota,
       machine,
       guard,
       clock,

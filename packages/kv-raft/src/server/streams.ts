@@ -44,20 +44,37 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
     scope.post('/v3/watch', (request, reply) => {
       reply.hijack();
       noteOpen(reply);
-      if (request.headers[HAS_LEADER_HEADER] === 'true') {
-        const end = (): void => sendError(reply.raw, new EtcdError('noLeader'));
-        if (!handlers.leaderMonitor.hasLeader) return end();
-        reply.raw.once('close', handlers.leaderMonitor.add(end));
-      }
-      const session = new WatchSession({
+      const { raw } = reply;
+      const needsLeader = request.headers[HAS_LEADER_HEADER] === 'true';
+      if (needsLeader && !handlers.leaderMonitor.hasLeader) return sendError(raw, new EtcdError('noLeader'));
+      const fail = (error: EtcdError): void => {
+        // An error line cannot follow an unfinished line.
+        if (session.isMidResponse) raw.destroy();
+        else sendError(raw, error);
+      };
+      const session: WatchSession<string> = new WatchSession({
         ...handlers.watch,
-        output: reply.raw,
+        output: {
+          get writable(): boolean {
+            return !raw.writableEnded && !raw.destroyed;
+          },
+          get writableLength(): number {
+            return raw.writableLength;
+          },
+          write: (response) => void raw.write(response),
+          fail,
+        },
         encoding: jsonLines,
         access: { guard: handlers.guard, credentials: handlers.credentialsOf(request) },
       });
-      reply.raw.on('drain', () => session.drained());
-      reply.raw.once('close', () => session[Symbol.dispose]());
-      void receive(request, reply, requestBytesMax, (message) => session.receive(message));
+      if (needsLeader)
+        raw.once(
+          'close',
+          handlers.leaderMonitor.add(() => fail(new EtcdError('noLeader'))),
+        );
+      raw.on('drain', () => session.drained());
+      raw.once('close', () => session[Symbol.dispose]());
+      void receive(request, reply, requestBytesMax, (message) => session.receive(message), fail);
     });
     for (const path of ['/v3/lease/keepalive', '/v3/kv/lease/keepalive'])
       scope.post(path, (request, reply) => {
@@ -73,7 +90,13 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
 }
 
 /** Passes each request message to `handle`. An error ends the stream and is sent as its last line. Never rejects. */
-async function receive(request: FastifyRequest, reply: FastifyReply, bytesMax: number, handle: Receive): Promise<void> {
+async function receive(
+  request: FastifyRequest,
+  reply: FastifyReply,
+  bytesMax: number,
+  handle: Receive,
+  fail = (error: EtcdError): void => sendError(reply.raw, error),
+): Promise<void> {
   const { raw } = reply;
   raw.setHeader('content-type', 'application/json');
   raw.on('error', () => raw.destroy());
@@ -85,7 +108,7 @@ async function receive(request: FastifyRequest, reply: FastifyReply, bytesMax: n
   } catch (error) {
     if (raw.destroyed) return;
     const known = isEtcdError(error) ? error : new EtcdError('invalidRequest', { message: messageOf(error) });
-    sendError(raw, known);
+    fail(known);
   }
 }
 

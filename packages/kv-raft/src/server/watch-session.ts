@@ -1,7 +1,9 @@
+import { messageOf } from '@naru/component';
 import {
   decodeWatchRequest,
   encodeWatchEvent,
   encodeWatchResponse,
+  EtcdError,
   isEtcdError,
   type ResponseHeader,
   type WatchCreateRequest,
@@ -9,13 +11,23 @@ import {
   type WatchResponse,
 } from '@naru/etcd';
 import { NO_END, type KeyRange } from '../mvcc/operation.ts';
-import type { EventBatch, HubEvent, WatchHub, WatchSink, WatchStreamState } from '../watch/watch-hub.ts';
+import { splitBatch, type BatchSlice } from '../watch/batch-split.ts';
+import {
+  BATCH_BYTES_MAX,
+  type EventBatch,
+  type HubEvent,
+  type WatchHub,
+  type WatchSink,
+  type WatchStreamState,
+} from '../watch/watch-hub.ts';
 import type { AuthGuard, Credentials } from './auth-guard.ts';
-import { encodedBytes, responseSizeError, type WireFormat } from './response-size.ts';
+import { encodedBytes, tooLargeError, type WireFormat } from './response-size.ts';
 import { keyValue } from './results.ts';
 
 /** A stream with this many bytes buffered gets no events until it drains. */
 const SEND_BUFFER_BYTES_MAX = 1024 * 1024;
+/** A large response is written in parts, each of which ends with the first event after this size. */
+const PART_BYTES = 64 * 1024;
 const WATCHES_MAX = 10_000;
 
 /** The destination of a session's responses: an HTTP response or a gRPC stream. */
@@ -23,21 +35,33 @@ export interface WatchOutput<E> {
   readonly writableLength: number;
   readonly writable: boolean;
   write(response: E | Buffer): void;
+  /** Ends the stream with an error, possibly in the middle of a response. */
+  fail(error: EtcdError): void;
+  /** Writes the next part of a response. Default: `write`, for a transport that adds no framing. */
+  writePart?(part: E): void;
 }
 
 /** The wire encoding of watch events and responses. */
 export interface WatchEncoding<E> {
   /** Identifies this encoding in a batch's cache, which all watchers of the batch share. */
-  readonly name: string;
+  readonly name: WireFormat;
+  readonly responseBytesMax: number;
   event(event: WatchEvent): E;
   response(response: WatchResponse, events: readonly E[]): E;
+  /** Encodes the start of a response that is written in parts, without reading the values of its events. */
+  head(response: WatchResponse, events: readonly HubEvent[]): E;
+  /** Joins the next events of that response, of which there is at least one. */
+  part(events: readonly E[], isLast: boolean): E;
 }
 
 /** The JSON gateway's encoding: one line per response. */
 export const jsonLines: WatchEncoding<string> = {
   name: 'json',
+  responseBytesMax: Infinity,
   event: encodeWatchEvent,
   response: (response, events) => `{"result":${encodeWatchResponse(response, events)}}\n`,
+  head: (response) => `{"result":${encodeWatchResponse(response, []).slice(0, -1)},"events":[`,
+  part: (events, isLast) => events.join(',') + (isLast ? ']}}\n' : ','),
 };
 
 export interface WatchSessionOptions<E = string> {
@@ -58,8 +82,9 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
   readonly #options: WatchSessionOptions<E>;
   readonly #stream: WatchStreamState;
   readonly #fragmented = new Set<number>();
-  /** Fragments that are encoded lazily as the client reads, and the responses queued behind them. */
-  #backlog: Iterator<E>[] = [];
+  /** A large batch that is encoded as the client reads, and the responses behind it. Each step writes, and yields the byte count. */
+  #backlog: Iterator<number>[] = [];
+  #isMidResponse = false;
   #closed = false;
 
   constructor(options: WatchSessionOptions<E>) {
@@ -69,6 +94,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
 
   /** Handles a watch request. The caller must await any returned promise before the next one. @throws EtcdError invalidRequest */
   receive(message: unknown): void | Promise<void> {
+    if (this.#closed) return undefined;
     const request = decodeWatchRequest(message);
     if (request === undefined) return undefined;
     if ('createRequest' in request) {
@@ -82,8 +108,14 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
 
   /** Resumes sending after the output has drained. */
   drained(): void {
-    this.#sendBacklog();
+    if (this.#closed) return;
     if (this.#backlog.length === 0) this.#options.hub.drained(this.#stream);
+    else if (this.#hasRoom) this.#options.hub.defer(this.#stream, () => this.#sendBacklog());
+  }
+
+  /** Whether only a part of a response has been written, so that nothing else may be. */
+  get isMidResponse(): boolean {
+    return this.#isMidResponse;
   }
 
   get writable(): boolean {
@@ -96,21 +128,13 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
   }
 
   events(watchId: number, batch: EventBatch): void {
-    const format: WireFormat = this.#options.encoding.name === jsonLines.name ? 'json' : 'protobuf';
-    const bytes = batchBytes(batch, format);
-    if (this.#fragmented.has(watchId) && bytes > this.#options.fragmentBytesMax) {
-      this.#backlog.push(this.#fragments(watchId, batch));
-      this.#sendBacklog();
+    const { encoding, fragmentBytesMax } = this.#options;
+    const bytes = batchBytes(batch, encoding.name);
+    if (bytes > BATCH_BYTES_MAX || (bytes > fragmentBytesMax && this.#fragmented.has(watchId))) {
+      this.#queueLargeBatch(watchId, batch);
       return;
     }
-    const error = responseSizeError(bytes, format);
-    if (error !== undefined) {
-      const cancelReason = `${error.message}; create the watch with the fragment option`;
-      this.#send({ watchId, revision: this.#options.currentRevision(), canceled: true, cancelReason });
-      this.#options.hub.cancel(this.#stream, watchId);
-      return;
-    }
-    const key = `${this.#options.encoding.name}/response/${watchId}`;
+    const key = `${encoding.name}/response/${watchId}`;
     let response = batch.cache.get(key) as Buffer | undefined;
     if (response === undefined) {
       response = Buffer.from(this.#response({ watchId, revision: batch.revision }, this.#encodedEvents(batch)));
@@ -186,41 +210,89 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     this.#send({ watchId, revision: this.#options.currentRevision(), canceled: true });
   }
 
-  *#fragments(watchId: number, { revision, events }: EventBatch): Generator<E> {
-    const { encoding, fragmentBytesMax } = this.#options;
-    let fragment: E[] = [];
-    let bytes = 0;
-    for (const each of events) {
-      const event = encoding.event(watchEvent(each));
-      if (bytes > 0 && bytes + event.length > fragmentBytesMax) {
-        yield this.#response({ watchId, revision, fragment: true }, fragment);
-        fragment = [];
-        bytes = 0;
-      }
-      fragment.push(event);
-      bytes += event.length;
+  #queueLargeBatch(watchId: number, batch: EventBatch): void {
+    const slices = this.#slices(batch, this.#fragmented.has(watchId));
+    const { responseBytesMax } = this.#options.encoding;
+    const tooLarge = slices.find(({ bytes }) => bytes > responseBytesMax);
+    if (tooLarge === undefined) {
+      for (const slice of slices) this.#backlog.push(this.#writeInParts(watchId, slice));
+      this.drained();
+      return;
     }
-    yield this.#response({ watchId, revision }, fragment);
+    const { message } = tooLargeError(tooLarge.bytes, responseBytesMax);
+    const cancelReason = `${message}; create the watch with the fragment option`;
+    this.#send({ watchId, revision: this.#options.currentRevision(), canceled: true, cancelReason });
+    this.#options.hub.cancel(this.#stream, watchId);
   }
 
-  #sendBacklog(): void {
-    for (let first = this.#backlog[0]; first !== undefined && this.#hasRoom; first = this.#backlog[0]) {
-      const next = first.next();
-      if (next.done === true) this.#backlog.shift();
-      else this.#options.output.write(next.value);
+  #slices(batch: EventBatch, fragment: boolean): readonly BatchSlice[] {
+    const { encoding, fragmentBytesMax: bytesMax } = this.#options;
+    const key = `${encoding.name}/slices/${fragment}`;
+    let slices = batch.cache.get(key) as readonly BatchSlice[] | undefined;
+    if (slices === undefined) {
+      slices = splitBatch(batch, { fragment, bytesMax, bytesOf: (event) => eventBytes(event, encoding.name) });
+      batch.cache.set(key, slices);
     }
+    return slices;
+  }
+
+  *#writeInParts(watchId: number, { events, revision, fragment }: BatchSlice): Generator<number> {
+    const { encoding } = this.#options;
+    yield this.#writePart(encoding.head(this.#withDefaults({ watchId, revision, fragment }), events), false);
+    for (let next = 0; next < events.length;) {
+      const encoded: E[] = [];
+      for (let bytes = 0; bytes < PART_BYTES && next < events.length; bytes += encoded.at(-1)?.length ?? 0)
+        encoded.push(encoding.event(watchEvent(events[next++] as HubEvent)));
+      const isLast = next === events.length;
+      // Empty the array, which a suspended generator would keep.
+      yield this.#writePart(encoding.part(encoded.splice(0), isLast), isLast);
+    }
+  }
+
+  #writePart(part: E, isLast: boolean): number {
+    const { output } = this.#options;
+    this.#isMidResponse = !isLast;
+    if (output.writePart === undefined) output.write(Buffer.from(part));
+    else output.writePart(part);
+    return part.length;
+  }
+
+  *#writeWhole(response: E): Generator<number> {
+    this.#options.output.write(response);
+    yield response.length;
+  }
+
+  /** Writes at most one send buffer's worth, however fast the client reads. */
+  #sendBacklog(): void {
+    try {
+      for (let bytes = 0; bytes < SEND_BUFFER_BYTES_MAX && this.#hasRoom;) {
+        const next = this.#backlog[0]?.next();
+        if (next === undefined) break;
+        if (next.done === true) this.#backlog.shift();
+        else bytes += next.value;
+      }
+    } catch (error) {
+      // The store is not pinned, since a stalled client would block compaction. A response cannot be withdrawn once it has begun,
+      // so the stream fails. The client resumes after its last complete revision, and learns then if that is compacted.
+      const message = `etcdserver: cannot read a watch event, which may have been compacted (${messageOf(error)}); resume the watch`;
+      this[Symbol.dispose]();
+      this.#options.output.fail(new EtcdError('unavailable', { message, cause: error }));
+    }
+    this.drained();
   }
 
   #send(fields: ResponseFields): void {
     const response = this.#response(fields, []);
     if (this.#backlog.length === 0) this.#options.output.write(response);
-    else this.#backlog.push([response].values());
+    else this.#backlog.push(this.#writeWhole(response));
   }
 
   #response(fields: ResponseFields, events: readonly E[]): E {
-    const { revision, ...rest } = fields;
-    const response = { ...emptyResponse, ...rest, header: this.#options.header(revision ?? 0) };
-    return this.#options.encoding.response(response, events);
+    return this.#options.encoding.response(this.#withDefaults(fields), events);
+  }
+
+  #withDefaults({ revision, ...rest }: ResponseFields): WatchResponse {
+    return { ...emptyResponse, ...rest, header: this.#options.header(revision ?? 0) };
   }
 
   #encodedEvents(batch: EventBatch): readonly E[] {
@@ -260,13 +332,14 @@ function batchBytes({ events, cache }: EventBatch, format: WireFormat): number {
   const key = `${format}/bytes`;
   let bytes = cache.get(key) as number | undefined;
   if (bytes === undefined) {
-    bytes = events.reduce(
-      (sum, each) => sum + encodedBytes(each.change, format) + encodedBytes(each.previous, format),
-      0,
-    );
+    bytes = events.reduce((sum, each) => sum + eventBytes(each, format), 0);
     cache.set(key, bytes);
   }
   return bytes;
+}
+
+function eventBytes({ change, previous }: HubEvent, format: WireFormat): number {
+  return encodedBytes(change, format) + encodedBytes(previous, format);
 }
 
 function watchEvent({ change, previous }: HubEvent): WatchEvent {

@@ -20,7 +20,8 @@ export interface SnapshotHeader extends SnapshotMetadata {
  * The format is the same on disk and on the wire.
  */
 const MAGIC = 0x4e52534e;
-const BLOCK_HEADER_BYTES = 8;
+const MAGIC_BYTES = 4;
+export const BLOCK_HEADER_BYTES = 8;
 /** Maximum block size. Larger chunks are split. */
 const BLOCK_BYTES_MAX = 1 << 20;
 
@@ -52,10 +53,22 @@ export function readConfState(reader: ByteReader): ConfState {
   };
 }
 
+function encodeHeader(header: SnapshotHeader): Uint8Array {
+  const writer = new ByteWriter().u53(header.index).u53(header.term);
+  writeConfState(writer, header.confState);
+  return writer.bytes(header.context).view();
+}
+
+/** The file offset of the first chunk's block. */
+export function headerBytes(header: SnapshotHeader): number {
+  return MAGIC_BYTES + BLOCK_HEADER_BYTES + encodeHeader(header).length;
+}
+
 /** Encodes a header and state machine chunks as a stream of checksummed blocks. Each is valid until the next is requested. */
 export async function* encodeSnapshot(
   header: SnapshotHeader,
   chunks: AsyncIterable<Uint8Array>,
+  onBlock?: (chunkBytes: number) => void,
 ): AsyncGenerator<Uint8Array> {
   let crc = 0;
   const blockWriter = new ByteWriter();
@@ -64,13 +77,14 @@ export async function* encodeSnapshot(
     blockWriter.reset();
     return blockWriter.u32(bytes.length).u32(crc).raw(bytes).view();
   };
-  const writer = new ByteWriter().u53(header.index).u53(header.term);
-  writeConfState(writer, header.confState);
-  writer.bytes(header.context);
-  yield new ByteWriter(4).u32(MAGIC).view();
-  yield block(writer.view());
+  yield new ByteWriter(MAGIC_BYTES).u32(MAGIC).view();
+  yield block(encodeHeader(header));
   for await (const chunk of chunks)
-    for (let at = 0; at < chunk.length; at += BLOCK_BYTES_MAX) yield block(chunk.subarray(at, at + BLOCK_BYTES_MAX));
+    for (let at = 0; at < chunk.length; at += BLOCK_BYTES_MAX) {
+      const bytes = chunk.subarray(at, at + BLOCK_BYTES_MAX);
+      onBlock?.(bytes.length);
+      yield block(bytes);
+    }
   yield new ByteWriter(BLOCK_HEADER_BYTES).u32(0).u32(crc).view();
 }
 
@@ -103,7 +117,7 @@ export async function decodeSnapshot(
 ): Promise<{ readonly header: SnapshotHeader; readonly chunks: AsyncGenerator<Uint8Array> }> {
   const reader = new ChunkReader(pieces);
   try {
-    const magic = (await take(reader, 4)).readUInt32BE(0);
+    const magic = (await take(reader, MAGIC_BYTES)).readUInt32BE(0);
     if (magic !== MAGIC) throw new DecodeError('not a snapshot');
     const block = await readBlock(reader, 0);
     const fields = new ByteReader(block.bytes);

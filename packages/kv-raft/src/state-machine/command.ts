@@ -122,7 +122,8 @@ export class CommandEncoder {
       default:
         command satisfies never;
     }
-    return writer.take();
+    // Node's pool serves this short-lived copy, which spares each small command an ArrayBuffer of its own.
+    return Buffer.from(writer.view());
   }
 }
 

@@ -7,8 +7,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { ChunkReader } from '../codec/chunk-reader.ts';
+import type { ByteSource } from '../codec/extent.ts';
 import type { SnapshotOptions } from '../consensus.ts';
-import { SnapshotLoader, snapshotPayloads, type Payload, type SnapshotHeader } from './snapshot.ts';
+import { SnapshotLoader, snapshotPayloads, type OnCopied, type Payload, type SnapshotHeader } from './snapshot.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
 
@@ -18,6 +19,10 @@ const FRAME_HEAD_BYTES = 8;
 const FRAME_BYTES_MAX = 2 ** 31 - 1;
 const CHUNK_BYTES_MAX = 1024 * 1024;
 
+interface WriteOptions extends SnapshotOptions {
+  readonly onCopied?: OnCopied;
+}
+
 /**
  * Streams a snapshot of `store` in chunks of at most 1 MiB. Calls `unpin` when the stream ends or its `return` is called, even if
  * iteration never started.
@@ -26,9 +31,9 @@ export function writeSnapshot(
   store: MvccStore,
   header: SnapshotHeader,
   unpin: () => void,
-  { reusesBuffers = false }: SnapshotOptions = {},
+  options: WriteOptions = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const chunks = chunksOf(store, header, unpin, reusesBuffers);
+  const chunks = chunksOf(store, header, unpin, options);
   // `return` on an unstarted generator does not run its `finally` block, so unpin explicitly.
   const giveUp = chunks.return.bind(chunks);
   chunks.return = async (value) => {
@@ -42,22 +47,28 @@ async function* chunksOf(
   store: MvccStore,
   header: SnapshotHeader,
   unpin: () => void,
-  reusesBuffers: boolean,
+  { reusesBuffers = false, onCopied }: WriteOptions,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
     yield MAGIC;
-    for (const payload of snapshotPayloads(store, header))
-      for await (const chunk of frameOf(payload)) yield reusesBuffers ? chunk : Buffer.from(chunk);
+    let position = MAGIC.length;
+    for (const payload of snapshotPayloads(store, header)) {
+      const start = position + FRAME_HEAD_BYTES;
+      for await (const chunk of frameOf(payload, (item, offset) => onCopied?.(item, start + offset))) {
+        position += chunk.length;
+        yield reusesBuffers ? chunk : Buffer.from(chunk);
+      }
+    }
   } finally {
     unpin();
   }
 }
 
 /** The length and checksum come first, so a payload of several parts is encoded twice instead of being held in memory. */
-async function* frameOf(payload: Payload): AsyncGenerator<Uint8Array, void, undefined> {
+async function* frameOf(payload: Payload, onCopied: OnCopied): AsyncGenerator<Uint8Array, void, undefined> {
   let [length, checksum] = [0, 0];
   let only: Buffer | undefined;
-  for (const part of payload()) {
+  for (const part of payload(onCopied)) {
     if (length > 0) await nextTurn();
     only = length === 0 ? part : undefined;
     length += part.length;
@@ -73,23 +84,28 @@ async function* frameOf(payload: Payload): AsyncGenerator<Uint8Array, void, unde
   }
 }
 
-/** Builds a store from a snapshot stream. @throws RangeError if the stream is truncated or corrupt */
+/**
+ * Builds a store from a snapshot stream. With an archive, large values are read from `source`, a stored copy of the stream.
+ * @throws RangeError if the stream is truncated or corrupt
+ */
 export async function readSnapshot(
   chunks: AsyncIterable<Uint8Array>,
   archive?: VersionArchive,
+  source?: ByteSource,
 ): Promise<{ readonly store: MvccStore; readonly header: SnapshotHeader }> {
   const loader = new SnapshotLoader(archive);
-  const source = new ChunkReader(chunks);
-  if (!(await source.take(MAGIC.length)).equals(MAGIC)) throw new RangeError('snapshot: unknown format');
-  for (;;) {
-    const head = await source.take(FRAME_HEAD_BYTES);
+  const reader = new ChunkReader(chunks);
+  if (!(await reader.take(MAGIC.length)).equals(MAGIC)) throw new RangeError('snapshot: unknown format');
+  for (let position = MAGIC.length; ;) {
+    const head = await reader.take(FRAME_HEAD_BYTES);
     if (head.length === 0) return loader.finish();
     if (head.length < FRAME_HEAD_BYTES) throw new RangeError('snapshot: truncated');
     const length = head.readUInt32LE(0);
     if (length > FRAME_BYTES_MAX) throw new RangeError('snapshot: frame too large');
-    const payload = await source.take(length);
+    const payload = await reader.take(length);
     if (payload.length < length) throw new RangeError('snapshot: truncated');
     if (crc32(payload) !== head.readUInt32LE(4)) throw new RangeError('snapshot: checksum mismatch');
-    loader.add(payload);
+    loader.add(payload, source && { source, position: position + FRAME_HEAD_BYTES });
+    position += FRAME_HEAD_BYTES + length;
   }
 }

@@ -13,11 +13,12 @@
 import { Buffer } from 'node:buffer';
 import { LeaseStore } from '../lease/lease-store.ts';
 import { BinaryReader, BinaryWriter } from '../codec/binary.ts';
+import type { Place, StoredBytes } from '../codec/extent.ts';
 import { alarmTypes, type AlarmType } from './command.ts';
 import { NO_END } from '../mvcc/operation.ts';
 import { MvccStore } from '../mvcc/store.ts';
 import { isRun, type Run, type VersionArchive } from '../mvcc/version-archive.ts';
-import { ArchivedVersion, readVersion, sizeOf, writeVersion, type Version } from '../mvcc/version.ts';
+import { Archived, ArchivedVersion, readVersion, sizeOf, writeVersion, type Version } from '../mvcc/version.ts';
 
 const HEADER = 1;
 const RECORDS = 2;
@@ -37,7 +38,10 @@ const PART_BYTES = 2 * RECORDS_BYTES;
  * Encodes a payload in parts, because the versions of one key can be as large as the store. A part is valid until the next one is
  * encoded. Each call gives the same bytes.
  */
-export type Payload = () => Iterable<Buffer>;
+export type Payload = (onCopied?: OnCopied) => Iterable<Buffer>;
+
+/** Called with the offset of each archived item's copy. */
+export type OnCopied = (item: Archived, offset: number) => void;
 
 function onePart(bytes: Buffer): Payload {
   return () => [bytes];
@@ -121,12 +125,17 @@ export function* recordPayloads(
       return true;
     });
     keys += records.length;
-    yield () => recordParts(records, writer);
+    yield (onCopied) => recordParts(records, writer, onCopied);
   }
   return keys;
 }
 
-function* recordParts(records: readonly VisibleRecord[], writer: BinaryWriter): Generator<Buffer, void, undefined> {
+function* recordParts(
+  records: readonly VisibleRecord[],
+  writer: BinaryWriter,
+  onCopied?: OnCopied,
+): Generator<Buffer, void, undefined> {
+  let partOffset = 0;
   writer.reset();
   writer.u8(RECORDS);
   for (const { key, versions } of records) {
@@ -134,11 +143,12 @@ function* recordParts(records: readonly VisibleRecord[], writer: BinaryWriter): 
     writer.uvarint(versions.reduce((sum, each) => sum + (isRun(each) ? each.count : 1), 0));
     for (const each of versions) {
       if (writer.length >= PART_BYTES) {
+        partOffset += writer.length;
         yield writer.view();
         writer.reset();
       }
-      if (isRun(each)) writer.raw(each.encoded());
-      else writeVersion(writer, each);
+      const end = isRun(each) ? writer.raw(each.bytes()).length : writeVersion(writer, each);
+      if (each instanceof Archived) onCopied?.(each, partOffset + end - each.length);
     }
   }
   yield writer.view();
@@ -155,13 +165,15 @@ export class SnapshotLoader {
     this.#store = new MvccStore(new LeaseStore(), archive);
   }
 
-  add(payload: Uint8Array): void {
+  /** Without the `place` of its stored copy, the payload's values stay in memory. */
+  add(payload: Uint8Array, place?: Place): void {
     if (this.#ended) throw new RangeError('snapshot: trailing data');
     const reader = new BinaryReader(payload);
     const kind = reader.u8();
     if (kind === HEADER && this.#header === undefined) this.#readHeader(reader);
     else if (kind === AUTH && this.#header !== undefined) this.#header = { ...this.#header, auth: payload.slice(1) };
-    else if (kind === RECORDS && this.#header !== undefined) this.#readRecords(reader);
+    else if (kind === RECORDS && this.#header !== undefined)
+      this.#readRecords(reader, place && { ...place, data: payload });
     else if (kind === END && this.#header !== undefined) {
       if (reader.uvarint() !== this.#keys) throw new RangeError('snapshot: keys are missing');
       this.#ended = true;
@@ -194,14 +206,21 @@ export class SnapshotLoader {
     this.#header = { appliedIndex, revision, compactRevision, leases, alarms };
   }
 
-  #readRecords(reader: BinaryReader): void {
+  #readRecords(reader: BinaryReader, stored: StoredBytes | undefined): void {
+    const archive = (version: Omit<Version, 'value'>, value: Buffer): Version | undefined =>
+      this.#store.archive?.keep(version, value, stored);
     while (reader.remaining > 0) {
       const key = reader.latin1();
       const versions: Version[] = [];
-      for (let left = reader.uvarint(); left > 0; left--) versions.push(readVersion(reader, key));
+      const places: Place[] = [];
+      for (let left = reader.uvarint(); left > 0; left--) {
+        if (stored !== undefined)
+          places.push({ source: stored.source, position: stored.position + stored.data.length - reader.remaining });
+        versions.push(readVersion(reader, key, archive));
+      }
       const newest = versions.at(-1);
       if (newest === undefined) throw new RangeError('snapshot: a key without versions');
-      this.#store.restoreRecord(key, versions);
+      this.#store.restoreRecord(key, versions, places);
       if (newest.version !== 0) this.#store.leases.move(key, 0n, newest.lease);
       this.#keys++;
     }

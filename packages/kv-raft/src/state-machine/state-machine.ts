@@ -2,7 +2,8 @@ import { refuseCommand } from './access.ts';
 import type { AuthOperation } from '../auth/auth-operation.ts';
 import { AuthStore } from '../auth/auth-store.ts';
 import { AUTH_TOKEN_TTL_MS_DEFAULT, SimpleTokens } from '../auth/simple-tokens.ts';
-import type { CommandEntry, SnapshotOptions, StateMachine } from '../consensus.ts';
+import type { ByteSource } from '../codec/extent.ts';
+import type { CommandEntry, Snapshot, SnapshotOptions, StateMachine } from '../consensus.ts';
 import { LeaseClock } from '../lease/lease-clock.ts';
 import { LeaseStore } from '../lease/lease-store.ts';
 import { alarmTypes, decodeProposal, type Command, type Origin } from './command.ts';
@@ -12,7 +13,7 @@ import type { Alarm } from './snapshot.ts';
 import { MvccStore } from '../mvcc/store.ts';
 import { executeTxn } from '../mvcc/txn.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
-import type { Version } from '../mvcc/version.ts';
+import type { Archived, Version } from '../mvcc/version.ts';
 import { readSnapshot, writeSnapshot } from './snapshot-stream.ts';
 
 /** The result of applying a command. Commands without a result of their own return `done` with the store's revision. */
@@ -78,6 +79,10 @@ export class KvStateMachine implements StateMachine<CommandResult> {
     return this.#appliedIndex;
   }
 
+  get sizeBytes(): number {
+    return this.#store.sizeBytes;
+  }
+
   get alarms(): readonly Alarm[] {
     return [...this.#alarms.values()];
   }
@@ -87,6 +92,7 @@ export class KvStateMachine implements StateMachine<CommandResult> {
     const changes: Version[] = [];
     for (const entry of entries) {
       const { command, origin } = decodeProposal(entry.data);
+      this.#store.begin(entry.stored);
       const result = this.#execute(command, origin, entry.index);
       for (const change of this.#store.commit()) changes.push(change);
       this.#appliedIndex = entry.index;
@@ -96,7 +102,7 @@ export class KvStateMachine implements StateMachine<CommandResult> {
     return results;
   }
 
-  snapshot(options?: SnapshotOptions): { readonly index: number; readonly chunks: AsyncIterable<Uint8Array> } {
+  snapshot(options?: SnapshotOptions): Snapshot {
     const store = this.#store;
     const header = {
       appliedIndex: this.#appliedIndex,
@@ -106,12 +112,24 @@ export class KvStateMachine implements StateMachine<CommandResult> {
       alarms: this.alarms,
       auth: this.#auth.encode(),
     };
-    return { index: this.#appliedIndex, chunks: writeSnapshot(store, header, store.pin(), options) };
+    const items: Archived[] = [];
+    const positions: number[] = [];
+    const onCopied = (item: Archived, position: number): void => {
+      items.push(item);
+      positions.push(position);
+    };
+    return {
+      index: this.#appliedIndex,
+      chunks: writeSnapshot(store, header, store.pin(), { ...options, onCopied }),
+      onSaved(source) {
+        for (const [i, item] of items.entries()) store.archive?.move(item, source, positions[i] as number);
+      },
+    };
   }
 
-  async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async restore(chunks: AsyncIterable<Uint8Array>, source?: ByteSource): Promise<void> {
     const archive = this.#newArchive?.();
-    const { store, header } = await readSnapshot(chunks, archive).catch((error: unknown) => {
+    const { store, header } = await readSnapshot(chunks, archive, source).catch((error: unknown) => {
       archive?.[Symbol.dispose]();
       throw error;
     });

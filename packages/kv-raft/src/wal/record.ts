@@ -1,6 +1,5 @@
 import { crc32c } from '../codec/crc32c.ts';
 import { ByteReader, DecodeError, type ByteWriter } from '../codec/bytes.ts';
-import type { ChunkReader } from '../codec/chunk-reader.ts';
 import type { Entry, HardState } from '../raft/message.ts';
 
 /** Identifies the member and cluster that own the WAL. Written at the start of every segment. */
@@ -129,25 +128,12 @@ function isIntact(header: Buffer, payload: Buffer): boolean {
 interface WalRecord {
   readonly sequence: number;
   readonly payload: Buffer;
-}
-
-/** Reads the next record; undefined at the end of the stream, or if the record is torn or corrupt. */
-export async function takeRecord(reader: ChunkReader): Promise<WalRecord | undefined> {
-  const head = await reader.take(RECORD_HEADER_BYTES);
-  const header = readHeader(head);
-  if (header === undefined) return undefined;
-  const payload = await reader.take(header.length);
-  if (payload.length < header.length || !isIntact(head, payload)) return undefined;
-  return { sequence: header.sequence, payload };
-}
-
-interface RecordAt extends WalRecord {
   /** The offset of the next record. */
   readonly end: number;
 }
 
 /** Parses the record at `offset`; undefined if it is torn or corrupt. */
-export function recordAt(segment: Buffer, offset: number): RecordAt | undefined {
+export function recordAt(segment: Buffer, offset: number): WalRecord | undefined {
   const head = segment.subarray(offset, offset + RECORD_HEADER_BYTES);
   const header = readHeader(head);
   if (header === undefined) return undefined;

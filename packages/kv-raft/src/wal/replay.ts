@@ -1,17 +1,19 @@
 import { join } from 'node:path';
-import { ChunkReader } from '../codec/chunk-reader.ts';
-import { readFileChunks, readWhole, type Disk } from '../disk/disk.ts';
-import type { ArchivedEntry, EntryArchive } from '../raft/entry-archive.ts';
+import type { ByteSource, StoredBytes } from '../codec/extent.ts';
+import { readWhole, type Disk } from '../disk/disk.ts';
+import { FileSources } from '../disk/file-sources.ts';
+import { archiveEntry, type ArchivedEntry } from '../raft/entry-archive.ts';
 import type { Entry, HardState } from '../raft/message.ts';
+import { EntryPlaces } from './entry-places.ts';
 import {
   hasRecordAfter,
   readItems,
   RECORD_HEADER_BYTES,
-  takeRecord,
   type SnapshotMark,
   type WalItem,
   type WalMetadata,
 } from './record.ts';
+import { SegmentReader } from './segment-reader.ts';
 
 /** The WAL has corruption that a torn write cannot explain. Acknowledged data may be lost. */
 export class WalCorruptError extends Error {
@@ -26,7 +28,7 @@ export class WalCorruptError extends Error {
   }
 }
 
-export interface SegmentName {
+interface SegmentName {
   readonly name: string;
   /** The segment's sequence number. */
   readonly number: number;
@@ -34,8 +36,17 @@ export interface SegmentName {
   readonly firstIndex: number;
 }
 
-/** Read size for segments. Entries are views of these chunks, so a chunk stays in memory as long as any of its entries. */
-const CHUNK_BYTES = 4 << 20;
+export interface Segment extends SegmentName {
+  readonly source: ByteSource;
+}
+
+/** The position of the first segment that a restart from the snapshot at `index` needs. No earlier one has that snapshot's mark. */
+export function firstSegmentFor(segments: readonly SegmentName[], index: number): number {
+  return Math.max(
+    0,
+    segments.findLastIndex((segment) => segment.firstIndex <= index),
+  );
+}
 
 const segmentPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/u;
 
@@ -45,7 +56,7 @@ export function segmentName(number: number, firstIndex: number): string {
 }
 
 /** Lists the WAL segments in a directory, in order. */
-export async function listSegments(disk: Disk, directory: string): Promise<SegmentName[]> {
+async function listSegments(disk: Disk, directory: string): Promise<SegmentName[]> {
   const segments: SegmentName[] = [];
   for (const name of await disk.list(directory)) {
     const match = segmentPattern.exec(name);
@@ -56,22 +67,26 @@ export async function listSegments(disk: Disk, directory: string): Promise<Segme
       firstIndex: Number.parseInt(match[2] ?? '', 16),
     });
   }
-  segments.sort((a, b) => a.number - b.number);
-  for (const [i, segment] of segments.entries()) {
-    const before = segments[i - 1];
-    if (before !== undefined && segment.number !== before.number + 1)
-      throw new WalCorruptError(join(directory, segment.name), 0, `segment ${before.number + 1} is missing`);
-  }
-  return segments;
+  return segments.sort((a, b) => a.number - b.number);
 }
 
-/** The state recovered by replaying a WAL from its start. */
+interface ReplayOptions {
+  /** A snapshot covers the entries up to this index, so they are not retained. Default 0. */
+  readonly after?: number;
+  /** The entries can be as large as the store, so those beyond this size are archived. Default: none is. */
+  readonly keptBytesMax?: number;
+  readonly sources?: FileSources;
+}
+
+/** The state recovered by replaying a WAL. */
 export class WalReplay {
   metadata: WalMetadata | undefined;
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
-  /** The consecutive entries above index `after` are these, followed by `archived`. */
-  readonly entries: Entry[] = [];
-  readonly archived: ArchivedEntry[] = [];
+  /** All segments, including those that were not needed. */
+  readonly segments: readonly Segment[];
+  /** The consecutive entries above index `after`. */
+  readonly entries: (Entry | ArchivedEntry)[] = [];
+  readonly places = new EntryPlaces();
   /** Index of the last entry, whether or not it is retained in `entries`; 0 if there is none. */
   lastIndex = 0;
   /** The snapshots recorded in the WAL. Each was complete on disk when it was recorded. */
@@ -83,19 +98,17 @@ export class WalReplay {
   /** Bytes of a torn final write that were truncated. */
   tornBytes = 0;
   readonly #after: number;
-  readonly #archive: EntryArchive | undefined;
+  readonly #keptBytesMax: number;
   #readBytes = 0;
 
-  /**
-   * Entries up to index `after` are validated but not retained, because a snapshot covers them. The others can be as large as the store,
-   * so those beyond the archive's limit go there.
-   */
-  constructor(after = 0, archive?: EntryArchive) {
-    this.#archive = archive;
+  constructor(segments: readonly Segment[], { after = 0, keptBytesMax = Infinity }: ReplayOptions) {
+    this.segments = segments;
     this.#after = after;
+    this.#keptBytesMax = keptBytesMax;
   }
 
-  add(item: WalItem): void {
+  /** `payload` is the record that the item was decoded from, and may be overwritten afterward. */
+  add(item: WalItem, payload: StoredBytes): void {
     switch (item.type) {
       case 'metadata':
         this.metadata ??= item.metadata;
@@ -104,7 +117,7 @@ export class WalReplay {
         this.hardState = item.hardState;
         return;
       case 'entry':
-        this.#addEntry(item.entry);
+        this.#addEntry(item.entry, payload);
         return;
       case 'snapshot':
         this.marks.push(item.mark);
@@ -119,7 +132,7 @@ export class WalReplay {
     }
   }
 
-  #addEntry(entry: Entry): void {
+  #addEntry(entry: Entry, payload: StoredBytes): void {
     if (this.lastIndex !== 0 && entry.index > this.lastIndex + 1)
       throw new Error(`entry ${entry.index} does not follow entry ${this.lastIndex}`);
     this.lastIndex = entry.index;
@@ -127,27 +140,38 @@ export class WalReplay {
     this.#truncate(entry.index);
     if (entry.index <= this.#after) return;
     this.#readBytes += entry.data.length;
-    if (this.#archive === undefined || this.#readBytes <= this.#archive.keptBytesMax) this.entries.push(entry);
-    else this.archived.push(this.#archive.pack(entry));
+    const { source } = payload;
+    const position = payload.position + entry.data.byteOffset - payload.data.byteOffset;
+    this.places.add(entry.index, source, position);
+    this.entries.push(
+      this.#readBytes <= this.#keptBytesMax
+        ? { ...entry, data: Buffer.from(entry.data) }
+        : archiveEntry(entry, { source, position }),
+    );
   }
 
   /** Drops the entries from `index` on. */
   #truncate(index: number): void {
-    while ((this.archived.at(-1)?.index ?? -1) >= index) this.#archive?.release(this.archived.pop() as ArchivedEntry);
     while ((this.entries.at(-1)?.index ?? -1) >= index) this.entries.pop();
   }
 }
 
 /**
- * Replays a WAL, without retaining entries up to index `after`. A torn write at the end is truncated durably.
+ * Replays the segments that follow a snapshot. A torn write at the end is truncated durably.
  * @throws WalCorruptError
  */
-export async function replayWal(disk: Disk, directory: string, after = 0, archive?: EntryArchive): Promise<WalReplay> {
-  const replay = new WalReplay(after, archive);
-  const segments = await listSegments(disk, directory);
+export async function replayWal(disk: Disk, directory: string, options: ReplayOptions = {}): Promise<WalReplay> {
+  const { after = 0, sources = new FileSources(disk) } = options;
+  const names = await listSegments(disk, directory);
+  const all = Array.from(names, (each) => ({ ...each, source: sources.of(join(directory, each.name)) }));
+  const replay = new WalReplay(all, options);
+  const reader = new SegmentReader(disk);
+  const segments = all.slice(firstSegmentFor(all, after));
   for (const [i, segment] of segments.entries()) {
     const path = join(directory, segment.name);
-    const { end, size } = await replaySegment(replay, disk, path, { isFirst: i === 0 });
+    const expected = (segments[0]?.number ?? 0) + i;
+    if (segment.number !== expected) throw new WalCorruptError(path, 0, `segment ${expected} is missing`);
+    const { end, size } = await replaySegment(replay, reader, path, { isFirst: i === 0, source: segment.source });
     if (end === size) continue;
     if (i < segments.length - 1) throw new WalCorruptError(path, end, 'a record is damaged and segments follow');
     if (end === 0) throw new WalCorruptError(path, 0, 'the first record is damaged');
@@ -187,35 +211,24 @@ async function rewriteRecord(
 /** @returns the end offset of the last intact record, and the segment's size */
 async function replaySegment(
   replay: WalReplay,
-  disk: Disk,
+  reader: SegmentReader,
   path: string,
-  options: { readonly isFirst: boolean },
+  options: { readonly isFirst: boolean; readonly source: ByteSource },
 ): Promise<{ readonly end: number; readonly size: number }> {
-  const file = await disk.open(path);
-  let reader: ChunkReader | undefined;
-  try {
-    const size = await file.size();
-    reader = new ChunkReader(readFileChunks(file, Math.min(size, CHUNK_BYTES)));
-    let offset = 0;
-    for (let record = await takeRecord(reader); record !== undefined; record = await takeRecord(reader)) {
-      const isStart = options.isFirst && offset === 0;
-      if (!isStart && record.sequence !== replay.sequence + 1)
-        throw new WalCorruptError(path, offset, `record ${record.sequence} follows record ${replay.sequence}`);
-      try {
-        for (const item of readItems(record.payload)) replay.add(item);
-      } catch (cause) {
-        throw new WalCorruptError(path, offset, cause instanceof Error ? cause.message : 'unreadable', { cause });
-      }
-      const end = offset + RECORD_HEADER_BYTES + record.payload.length;
-      replay.sequence = record.sequence;
-      replay.lastRecord = { path, offset, end };
-      offset = end;
+  return await reader.visit(path, (record, offset) => {
+    const isStart = options.isFirst && offset === 0;
+    if (!isStart && record.sequence !== replay.sequence + 1)
+      throw new WalCorruptError(path, offset, `record ${record.sequence} follows record ${replay.sequence}`);
+    try {
+      const payload = { source: options.source, position: offset + RECORD_HEADER_BYTES, data: record.payload };
+      for (const item of readItems(record.payload)) replay.add(item, payload);
+    } catch (cause) {
+      throw new WalCorruptError(path, offset, cause instanceof Error ? cause.message : 'unreadable', { cause });
     }
-    return { end: offset, size };
-  } finally {
-    await reader?.close();
-    await file.close();
-  }
+    const end = offset + RECORD_HEADER_BYTES + record.payload.length;
+    replay.sequence = record.sequence;
+    replay.lastRecord = { path, offset, end };
+  });
 }
 
 async function cut(disk: Disk, path: string, size: number): Promise<void> {

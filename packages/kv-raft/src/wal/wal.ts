@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { ByteWriter } from '../codec/bytes.ts';
+import type { Place } from '../codec/extent.ts';
 import type { Disk, DiskFile } from '../disk/disk.ts';
-import type { EntryArchive } from '../raft/entry-archive.ts';
+import { FileSources } from '../disk/file-sources.ts';
 import type { Entry, HardState } from '../raft/message.ts';
+import { EntryPlaces } from './entry-places.ts';
 import {
   beginRecord,
   endRecord,
@@ -14,15 +16,17 @@ import {
   type SnapshotMark,
   type WalMetadata,
 } from './record.ts';
-import { listSegments, replayWal, segmentName, type SegmentName, type WalReplay } from './replay.ts';
+import { firstSegmentFor, segmentName, type Segment, type WalReplay } from './replay.ts';
 
-/** The WAL rotates to a new segment when the current one reaches this size. */
-const SEGMENT_BYTES_DEFAULT = 64 << 20;
+/** Space is freed one segment at a time, so segments are small. Each stays open, so they grow with their number. */
+const SEGMENT_BYTES_MIN = 4 << 20;
+const SEGMENTS_PER_GROWTH = 16;
 
 export interface WalOptions {
   readonly disk: Disk;
   readonly directory: string;
-  /** Default 64 MiB. */
+  readonly sources?: FileSources;
+  /** The size at which a short log rotates to a new segment. Default 4 MiB. */
   readonly segmentBytes?: number;
   /** Called after each write and sync, with their combined duration. */
   readonly onSync?: (ms: number) => void;
@@ -46,6 +50,8 @@ interface PendingRecord {
   hardState: HardState | undefined;
   /** Index after the last entry of this record. */
   nextIndex: number | undefined;
+  /** The offset of each entry's data in the record. */
+  readonly entries: { readonly index: number; readonly offset: number }[];
   readonly waiting: { readonly done: () => void; readonly fail: (error: unknown) => void }[];
 }
 
@@ -54,9 +60,10 @@ interface PendingRecord {
  * next. After a failed write or sync all appends fail, because the state on disk is unknown.
  */
 export class Wal {
-  readonly #options: Required<Omit<WalOptions, 'onSync'>> & Pick<WalOptions, 'onSync'>;
+  readonly #options: WalOptions & Required<Pick<WalOptions, 'segmentBytes' | 'monotonic'>>;
   readonly #metadata: WalMetadata;
-  readonly #segments: SegmentName[];
+  readonly #segments: Segment[];
+  readonly #places: EntryPlaces;
   #file: DiskFile;
   #offset: number;
   #sequence: number;
@@ -76,7 +83,8 @@ export class Wal {
     options: WalOptions,
     start: {
       readonly metadata: WalMetadata;
-      readonly segments: SegmentName[];
+      readonly segments: Segment[];
+      readonly places: EntryPlaces;
       readonly file: DiskFile;
       readonly offset: number;
       readonly sequence: number;
@@ -84,9 +92,11 @@ export class Wal {
       readonly nextIndex: number;
     },
   ) {
-    this.#options = { segmentBytes: SEGMENT_BYTES_DEFAULT, monotonic: () => performance.now(), ...options };
+    this.#options = { segmentBytes: SEGMENT_BYTES_MIN, monotonic: () => performance.now(), ...options };
     this.#metadata = start.metadata;
     this.#segments = start.segments;
+    for (const { source } of start.segments) source.retain();
+    this.#places = start.places;
     this.#file = start.file;
     this.#offset = start.offset;
     this.#sequence = start.sequence;
@@ -100,38 +110,32 @@ export class Wal {
     const hardState = { term: 0, vote: 0n, commit: 0 };
     const start = { metadata, hardState, nextIndex: 1, sequence: 0, number: 0 };
     const segment = await createSegment(options, start);
-    return new Wal(options, { ...start, ...segment, segments: [segment.segment], sequence: 1 });
+    return new Wal(options, {
+      ...start,
+      ...segment,
+      segments: [segment.segment],
+      places: new EntryPlaces(),
+      sequence: 1,
+    });
   }
 
-  /**
-   * Replays the WAL in a directory and opens it for appending; undefined if there is none. Entries up to index `after` are not
-   * retained.
-   * @throws WalCorruptError
-   */
-  static async open(
-    options: WalOptions,
-    after = 0,
-    archive?: EntryArchive,
-  ): Promise<{ readonly wal: Wal; readonly replay: WalReplay } | undefined> {
+  /** Opens a replayed WAL for appending. */
+  static async open(options: WalOptions, replay: WalReplay): Promise<Wal> {
     const { disk, directory } = options;
-    await disk.makeDirectory(directory);
     for (const name of await disk.list(directory)) if (name.endsWith('.tmp')) await disk.remove(join(directory, name));
-    const segments = await listSegments(disk, directory);
-    const last = segments.at(-1);
-    if (last === undefined) return undefined;
-    const replay = await replayWal(disk, directory, after, archive);
-    assert(replay.metadata !== undefined, 'the log must begin with a metadata record');
+    const last = replay.segments.at(-1);
+    assert(last !== undefined && replay.metadata !== undefined, 'the log must begin with a metadata record');
     const file = await disk.open(join(directory, last.name), { syncsEachWrite: true });
-    const wal = new Wal(options, {
+    return new Wal(options, {
       metadata: replay.metadata,
-      segments,
+      segments: [...replay.segments],
+      places: replay.places,
       file,
       offset: await file.size(),
       sequence: replay.sequence,
       hardState: replay.hardState,
       nextIndex: replay.lastIndex + 1,
     });
-    return { wal, replay };
   }
 
   get metadata(): WalMetadata {
@@ -141,6 +145,11 @@ export class Wal {
   /** Size in bytes of the current segment. */
   get segmentOffset(): number {
     return this.#offset;
+  }
+
+  /** The place of a durable entry's data. */
+  placeOf(index: number): Place {
+    return this.#places.of(index);
   }
 
   /** Resolves when `batch` and all earlier batches are durable. After one rejection, every later call rejects too. */
@@ -176,7 +185,7 @@ export class Wal {
     let record = this.#pending.at(-1);
     if (record === undefined || record.writer.length > RECORD_BYTES_TARGET) {
       const writer = this.#spare.pop() ?? new ByteWriter(64 << 10);
-      record = { writer, waiting: [], hardState: undefined, nextIndex: undefined };
+      record = { writer, entries: [], waiting: [], hardState: undefined, nextIndex: undefined };
       beginRecord(record.writer);
       this.#pending.push(record);
     }
@@ -185,7 +194,10 @@ export class Wal {
       writeItem(writer, { type: 'reset', mark: batch.reset });
       record.nextIndex = batch.reset.index + 1;
     }
-    for (const entry of batch.entries ?? []) writeEntry(writer, entry);
+    for (const entry of batch.entries ?? []) {
+      writeEntry(writer, entry);
+      record.entries.push({ index: entry.index, offset: writer.length - entry.data.length });
+    }
     const last = batch.entries?.at(-1);
     if (last !== undefined) record.nextIndex = last.index + 1;
     if (batch.hardState !== undefined) {
@@ -213,17 +225,21 @@ export class Wal {
     // Dequeue the record as its write starts, so that no later append joins it.
     this.#pending.shift();
     const { writer, waiting } = record;
+    const start = this.#offset;
     try {
       if (writer.length > RECORD_HEADER_BYTES) await this.#write(endRecord(writer, this.#sequence + 1));
     } catch (error) {
       for (const { fail } of waiting) fail(error);
       throw error;
     }
+    const { source } = this.#segments.at(-1) as Segment;
+    for (const { index, offset } of record.entries) this.#places.add(index, source, start + offset);
     this.#hardState = record.hardState ?? this.#hardState;
     this.#nextIndex = record.nextIndex ?? this.#nextIndex;
     if (writer.length <= RECORD_BYTES_TARGET && this.#spare.length < 2) this.#spare.push(writer);
     for (const { done } of waiting) done();
-    if (this.#offset >= this.#options.segmentBytes) await this.#cutSegment();
+    const growth = Math.ceil(this.#segments.length / SEGMENTS_PER_GROWTH);
+    if (this.#offset >= this.#options.segmentBytes * growth) await this.#cutSegment();
   }
 
   async #write(bytes: Buffer): Promise<void> {
@@ -248,6 +264,7 @@ export class Wal {
       number,
     });
     const old = this.#file;
+    segment.source.retain();
     this.#segments.push(segment);
     this.#file = file;
     this.#offset = offset;
@@ -255,16 +272,23 @@ export class Wal {
     await old.close();
   }
 
-  /**
-   * Deletes the segments that the snapshot at `index` makes obsolete. The segment with the snapshot's mark is retained, even if
-   * the mark is its last item.
-   */
+  /** The index of the first entry that stays readable after `release(index)`. */
+  firstIndexFor(index: number): number {
+    return (this.#segments[firstSegmentFor(this.#segments, index)] as Segment).firstIndex;
+  }
+
+  /** Deletes the segments that the snapshot at `index` makes obsolete. */
   async release(index: number): Promise<void> {
     const { disk, directory } = this.#options;
-    const keep = this.#segments.findLastIndex((segment) => segment.firstIndex <= index);
-    if (keep <= 0) return;
+    const obsolete = this.#segments.slice(0, firstSegmentFor(this.#segments, index));
+    if (obsolete.length === 0) return;
     // Delete the oldest first, so that the remaining segments never have a gap.
-    for (const segment of this.#segments.splice(0, keep)) await disk.remove(join(directory, segment.name));
+    for (const { name, source } of obsolete) {
+      this.#segments.shift();
+      this.#places.forget(source);
+      source.release();
+      await disk.remove(join(directory, name));
+    }
     await disk.syncDirectory(directory);
   }
 
@@ -273,6 +297,7 @@ export class Wal {
     if (this.#pending.length > 0) await this.append({}).catch(() => undefined);
     await this.#flushing;
     this.#error ??= new Error('the write-ahead log is closed');
+    for (const { source } of this.#segments.splice(0)) source.release();
     await this.#file.close();
   }
 }
@@ -287,8 +312,8 @@ async function createSegment(
     readonly sequence: number;
     readonly number: number;
   },
-): Promise<{ readonly file: DiskFile; readonly offset: number; readonly segment: SegmentName }> {
-  const { disk, directory } = options;
+): Promise<{ readonly file: DiskFile; readonly offset: number; readonly segment: Segment }> {
+  const { disk, directory, sources = new FileSources(disk) } = options;
   const name = segmentName(start.number, start.nextIndex);
   const path = join(directory, name);
   const writer = new ByteWriter();
@@ -301,5 +326,9 @@ async function createSegment(
   await file.datasync();
   await disk.rename(`${path}.tmp`, path);
   await disk.syncDirectory(directory);
-  return { file, offset: bytes.length, segment: { name, number: start.number, firstIndex: start.nextIndex } };
+  return {
+    file,
+    offset: bytes.length,
+    segment: { name, number: start.number, firstIndex: start.nextIndex, source: sources.of(path) },
+  };
 }

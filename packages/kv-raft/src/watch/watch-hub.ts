@@ -1,13 +1,15 @@
 import type { WatchFilter } from '@naru/etcd';
 import { contains, type KeyRange } from '../mvcc/operation.ts';
 import type { MvccStore } from '../mvcc/store.ts';
-import type { Version } from '../mvcc/version.ts';
+import { valueLength, type Version } from '../mvcc/version.ts';
 import { RangeIndex } from './range-index.ts';
 
 /** Number of changes that a lagging watcher scans per catch-up step. */
 const CATCH_UP_CHANGES = 2000;
 /** Target size of a catch-up response. It ends at the first revision boundary after this size. */
 const CATCH_UP_BYTES = 1024 * 1024;
+/** A batch up to this size may be held in memory. The values of a larger one are read as the client receives them. */
+export const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Events shared by all watchers of a group. `cache` holds their encoded forms, so that each is encoded only once. */
 export interface EventBatch {
@@ -17,6 +19,7 @@ export interface EventBatch {
   readonly cache: Map<string, unknown>;
 }
 
+/** The versions may be archived, so reading their values in a later turn can fail after a compaction or a restore. */
 export interface HubEvent {
   readonly change: Version;
   /** The key's previous version, if the watcher set `prevKv` and that version exists and is not compacted. */
@@ -73,6 +76,8 @@ export class WatchStreamState {
   readonly lagging = new Set<Watcher>();
   progressRequested = false;
   nextId = 0;
+  /** The sink's own work for the stream's next step. */
+  deferred: (() => void) | undefined;
 
   constructor(sink: WatchSink) {
     this.sink = sink;
@@ -90,7 +95,7 @@ export class WatchStreamState {
 export class WatchHub {
   readonly #index = new RangeIndex<RangeGroups>();
   readonly #streams = new Set<WatchStreamState>();
-  /** Writable streams with lagging watchers, queued for a catch-up step. */
+  /** Streams that are queued for a step, because they have lagging watchers or deferred work. */
   readonly #backlog = new Set<WatchStreamState>();
   /** Streams whose progress request is deferred until the store reaches their watchers' start revisions. */
   readonly #early = new Set<WatchStreamState>();
@@ -131,6 +136,7 @@ export class WatchHub {
     for (const watcher of stream.watchers.values()) this.#leaveGroup(watcher);
     stream.watchers.clear();
     stream.lagging.clear();
+    stream.progressRequested = false;
     this.#streams.delete(stream);
     this.#backlog.delete(stream);
     this.#early.delete(stream);
@@ -185,7 +191,7 @@ export class WatchHub {
   /** Dispatches the changes of one or more newly applied revisions to the synced watchers. */
   changed(changes: readonly Version[]): void {
     const touched = new Set<Group>();
-    for (const change of changes)
+    for (const change of this.#retainable(changes))
       this.#index.match(change.key, (groups) => {
         for (const group of groups.values()) {
           const event = this.#eventFor(group.options, change);
@@ -208,6 +214,12 @@ export class WatchHub {
     else this.#addBacklog(stream);
   }
 
+  /** Runs `work` in the stream's next step. One stream steps per turn, so that many large responses do not block the event loop. */
+  defer(stream: WatchStreamState, work: () => void): void {
+    stream.deferred = work;
+    this.#addBacklog(stream);
+  }
+
   /** Switches to a store restored from a snapshot. Each watcher resumes from its position in the new store's history. */
   restored(store: MvccStore): void {
     const sentUpTo = this.#store.revision;
@@ -222,6 +234,13 @@ export class WatchHub {
         this.#lag(watcher);
       }
     for (const stream of this.#early) this.#answerProgress(stream);
+  }
+
+  /** New versions carry their values. A slow client must not keep a large batch of those in memory, so it gets the stored form. */
+  #retainable(changes: readonly Version[]): readonly Version[] {
+    let bytes = 0;
+    for (const change of changes) bytes += valueLength(change);
+    return bytes <= BATCH_BYTES_MAX ? changes : changes.map((change) => this.#store.versionOf(change) ?? change);
   }
 
   #eventFor(options: WatchOptions, change: Version): HubEvent | undefined {
@@ -269,11 +288,14 @@ export class WatchHub {
     });
   }
 
-  /** Runs one bounded catch-up step for one lagging watcher. Streams are served round-robin. */
+  /** Runs a stream's deferred work, and one bounded catch-up step for one of its watchers. Streams are served round-robin. */
   #step(): void {
     const [stream] = this.#backlog;
     if (stream === undefined) return;
     this.#backlog.delete(stream);
+    const { deferred } = stream;
+    stream.deferred = undefined;
+    deferred?.();
     const [watcher] = stream.lagging;
     if (watcher !== undefined && stream.sink.writable) this.#catchUp(watcher);
     if (stream.lagging.size > 0 && stream.sink.writable) this.#backlog.add(stream);
@@ -310,7 +332,10 @@ export class WatchHub {
       const event = version === undefined ? undefined : this.#eventFor(options, version);
       if (event === undefined) continue;
       events.push(event);
-      bytes += event.change.value.length + change.key.length + (event.previous?.value.length ?? 0);
+      bytes +=
+        change.key.length +
+        valueLength(event.change) +
+        (event.previous === undefined ? 0 : valueLength(event.previous));
     }
     watcher.next = Math.max(watcher.next, upTo + 1);
     if (events.length > 0) {

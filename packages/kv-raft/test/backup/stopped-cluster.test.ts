@@ -11,6 +11,7 @@ import { encodeConfChange } from '../../src/raft/conf-change.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { CommandEncoder, type Command } from '../../src/state-machine/command.ts';
 import { Wal } from '../../src/wal/wal.ts';
+import { openWal } from '../wal/open-wal.ts';
 
 const id = { instance: 0n, request: 0 };
 const founding = [1n, 2n, 3n].map((memberId, i): Entry => {
@@ -78,9 +79,9 @@ await t.test("a later term outranks a deposed leader's longer log", async (t) =>
 
 await t.test('a committed entry that the backup lacks is reported', async (t) => {
   const dataDirs = await membersWith(t.testdir({}), [[[2, put('split')]], [[3, put('a')]], [[3, put('a')]]]);
-  const opened = await Wal.open({ disk, directory: join(dataDirs[0] ?? '', 'member', 'wal') });
-  await opened?.wal.append({ hardState: { term: 3, vote: 0n, commit: 4 } });
-  await opened?.wal.close();
+  const opened = await openWal({ disk, directory: join(dataDirs[0] ?? '', 'member', 'wal') });
+  await opened.wal.append({ hardState: { term: 3, vote: 0n, commit: 4 } });
+  await opened.wal.close();
   t.match(await read(dataDirs), { keys: 'a', warnings: /^the store has split: .*m1 has committed entry 4/u });
 });
 

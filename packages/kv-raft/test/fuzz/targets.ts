@@ -12,6 +12,7 @@ import { SnapshotLoader } from '../../src/state-machine/snapshot.ts';
 import { CommandEncoder, decodeProposal } from '../../src/state-machine/command.ts';
 import { readSnapshot } from '../../src/state-machine/snapshot-stream.ts';
 import { Wal } from '../../src/wal/wal.ts';
+import { openWal } from '../wal/open-wal.ts';
 import { WalCorruptError } from '../../src/wal/replay.ts';
 import { authCorpus } from '../server/auth-corpus.ts';
 import { corpus } from '../server/gateway-corpus.ts';
@@ -376,8 +377,8 @@ export class DiskTarget implements Target {
     const disk = new MemoryDisk();
     disk.files.set(this.#segment.path, bytes);
     try {
-      const opened = await Wal.open({ disk, directory: '/wal' });
-      await opened?.wal.close();
+      const opened = await openWal({ disk, directory: '/wal' });
+      await opened.wal.close();
     } catch (error) {
       if (!(error instanceof WalCorruptError)) throw error;
     }

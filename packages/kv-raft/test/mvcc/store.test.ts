@@ -12,7 +12,7 @@ import { MvccStore } from '../../src/mvcc/store.ts';
 import { executeTxn } from '../../src/mvcc/txn.ts';
 import type { Version } from '../../src/mvcc/version.ts';
 import { step, validTxn, type Step } from './arbitraries.ts';
-import { MemoryScratch, newArchive } from './memory-scratch.ts';
+import { LoggedStore, MemorySources, newArchive } from './memory-sources.ts';
 import { ModelStore, type ModelKv } from './model.ts';
 
 function execute(store: MvccStore, operation: Operation): OperationResult | Refusal {
@@ -79,7 +79,7 @@ const blankPut = {
 } as const;
 
 function newStore(): MvccStore {
-  return new MvccStore(new LeaseStore(), newArchive());
+  return new LoggedStore();
 }
 
 /** Applies `each` to both stores, and returns their results. */
@@ -181,7 +181,7 @@ await t.test('a snapshot restores the whole store at any stage of a compaction',
       for (const each of steps) both(store, model, each);
       const loader = new SnapshotLoader(newArchive());
       const before = payloads(store);
-      for (const payload of before) loader.add(Buffer.from(payload));
+      for (const payload of before) loader.add(payload, { source: new MemorySources().of(payload), position: 0 });
       const restored = loader.finish().store;
       compareAll(strict, restored, model);
       while (store.compactStep());
@@ -212,8 +212,10 @@ await t.test('a snapshot keeps its starting revision during concurrent writes', 
     for (let i = 0; i < 500; i++) put(`key/${i}/new`, 'later');
     store.deleteRange({ type: 'deleteRange', key: 'key/1', end: 'key/2', prevKv: false });
     store.commit();
-    t.equal(store.compactStep(), false, 'a pinned store is not compacted');
+    store.compact(store.revision);
+    store.compactStep();
   }
+  t.equal(store.history.oldestBefore(Infinity)?.main, 3000, 'compaction stops at the pinned revision');
   unpin();
   t.ok(actual.length > 3);
   t.equal(store.compactStep(), true);
@@ -254,8 +256,7 @@ await t.test(
         fc.array(step, { minLength: 40, maxLength: 120 }),
         fc.integer({ min: 1, max: 1000 }),
         (steps, runBytesMin) => {
-          const scratch = new MemoryScratch();
-          const store = new MvccStore(new LeaseStore(), newArchive(scratch, runBytesMin));
+          const store = new LoggedStore(newArchive(runBytesMin));
           const plain = new MvccStore(new LeaseStore());
           const [model, plainModel] = [new ModelStore(), new ModelStore()];
           for (const each of steps) {
@@ -272,35 +273,60 @@ await t.test(
               `records at ${revision}`,
             );
           }
-          archived += scratch.items.size;
+          archived += store.sources.retained.size;
           store.deleteRange({ type: 'deleteRange', key: '\0', end: '\0', prevKv: false });
           store.commit();
           store.compact(store.revision);
           while (store.compactStep());
           store.pruneAtCompactRevision();
-          strict.equal(scratch.items.size, 0, 'left in the archive');
+          strict.equal(store.sources.retained.size, 0, 'left in the archive');
         },
       ),
       { seed: 1, numRuns: 200 },
     );
-    t.ok(archived > 100, `${archived} runs`);
+    t.ok(archived > 100, `${archived} sources`);
   },
 );
 
+await t.test('after a snapshot and the pending compaction, the store needs no older file', async (t) => {
+  fc.assert(
+    fc.property(
+      fc.array(fc.array(step, { minLength: 10, maxLength: 40 }), { minLength: 3, maxLength: 5 }),
+      fc.constantFrom(2, 100),
+      (rounds, valueBytesMin) => {
+        const store = new LoggedStore(newArchive(400, valueBytesMin));
+        const model = new ModelStore();
+        for (const steps of rounds) {
+          for (const each of steps) both(store, model, each);
+          const older = new Set(store.sources.retained);
+          for (const payload of recordPayloads(store, store)) {
+            const source = store.sources.of(Buffer.concat([...wholePayloads([payload])]));
+            Array.from(payload((item, offset) => store.archive?.move(item, source, offset)));
+          }
+          both(store, model, { type: 'compactStep' });
+          strict.equal(store.sources.retained.intersection(older).size, 0, 'older files');
+        }
+        compareAll(strict, store, model);
+      },
+    ),
+    { seed: 1, numRuns: 100 },
+  );
+  t.pass('no counterexample');
+});
+
 await t.test('a store that is replaced keeps its archive for the snapshot that still reads it', async (t) => {
-  const scratch = new MemoryScratch();
-  const store = new MvccStore(new LeaseStore(), newArchive(scratch));
+  const store = new LoggedStore();
   for (let i = 0; i < 10; i++) {
-    store.put({ ...blankPut, key: 'a' });
+    store.put({ ...blankPut, key: 'a', value: Buffer.from('large') });
     store.commit();
   }
   const expected = payloads(store);
   const unpin = store.pin();
   store[Symbol.dispose]();
   t.same(payloads(store), expected);
-  t.not(scratch.items.size, 0);
+  t.not(store.sources.retained.size, 0);
   unpin();
-  t.equal(scratch.items.size, 0);
+  t.equal(store.sources.retained.size, 0);
 });
 
 await t.test('commands round-trip through their encoding', async (t) => {

@@ -5,7 +5,7 @@ import t from '@naru/testkit/tap';
 import { grpcCodes } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
-import { messageHead } from '../../src/grpc/frame-reader.ts';
+import { FrameReader, messageHead } from '../../src/grpc/frame-reader.ts';
 import { Messages } from '../../src/grpc/messages.ts';
 import { startTestServer } from './test-server.ts';
 
@@ -68,6 +68,38 @@ async function call(path: string, body: Uint8Array, headers: Record<string, stri
 
 const put = (key: string, value: Uint8Array): Buffer =>
   frame(messages.encode('PutRequest', { key: Buffer.from(key), value }));
+
+await t.test('a large revision reaches a watch without fragments as one message', async (t) => {
+  await using own = await startTestServer();
+  await using client = new EtcdClient({ endpoints: [own.url] });
+  const range = { key: Buffer.from('a'), rangeEnd: Buffer.from('b') };
+  // The lengths and IDs cover each size of varint.
+  const lengths = [0, 1, 110, 127, 128, 16_370, 16_384, ...Array.from({ length: 5 }, () => 2 ** 20)];
+  const leases = [0n, 127n, 128n, 2n ** 56n - 1n, 2n ** 62n, -5n];
+  for (const id of leases.slice(1)) await client.leaseGrant({ id, ttl: 600 });
+  for (const [i, length] of lengths.entries())
+    await client.put({ key: Buffer.from([97, i]), value: Buffer.alloc(length, i), lease: leases[i] ?? 0n });
+  const { header } = await client.txn({
+    success: [{ requestDeleteRange: range }, { requestPut: { key: range.rangeEnd, value: Buffer.from('v') } }],
+  });
+  const session = connect(own.url);
+  t.teardown(() => session.destroy());
+  const stream = open(session, 'Watch/Watch');
+  const request = { key: range.key, range_end: Buffer.from('c'), prev_kv: true, start_revision: header.revision };
+  stream.write(frame(messages.encode('WatchRequest', { create_request: request })));
+  stream.write(frame(messages.encode('WatchRequest', { progress_request: {} })));
+  const reader = new FrameReader(Infinity);
+  const responses: { events?: { prev_kv?: { value?: Buffer } }[] }[] = [];
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    for (const bytes of reader.push(chunk)) responses.push(messages.decode('WatchResponse', bytes) as object);
+    if (responses.length === 3) break;
+  }
+  t.same(
+    responses[1]?.events?.map((each) => each.prev_kv?.value?.length ?? 0),
+    [...lengths, 0],
+  );
+  t.match(responses[2], { watch_id: '-1' });
+});
 
 await t.test("gRPC reads the gateway's writes, with binary values and exact 64-bit IDs", async (t) => {
   await using client = new EtcdClient({ endpoints: [server.url] });

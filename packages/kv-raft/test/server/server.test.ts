@@ -4,6 +4,7 @@ import t from '@naru/testkit/tap';
 import { prefixRangeEnd, type WatchResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually, VirtualClock } from '@naru/testkit';
+import { MemorySources } from '../mvcc/memory-sources.ts';
 import type { ConsensusErrorCode } from '../../src/consensus.ts';
 import { CommandEncoder, type Command } from '../../src/state-machine/command.ts';
 import { Replica } from '../../src/server/services.ts';
@@ -182,7 +183,16 @@ await t.test('requests over the limits are refused', async (t) => {
 });
 
 await t.test("values on disk do not count against the heap's quota, and small ones do", async (t) => {
-  await using server = await startInProcessServer({ quotaHeapBytes: 100_000, scratchPath: `${t.testdir()}/scratch` });
+  await using server = await startInProcessServer({ quotaHeapBytes: 100_000, keepsValuesOnDisk: true });
+  const apply = server.machine.apply.bind(server.machine);
+  const log = new MemorySources();
+  server.machine.apply = (entries) =>
+    apply(
+      Array.from(entries, (entry) => ({
+        ...entry,
+        stored: { source: log.of(entry.data), position: 0, data: entry.data },
+      })),
+    );
   await using client = new EtcdClient(server.access);
   for (const key of 'abcde') await client.put({ key: bytes(key), value: Buffer.alloc(50_000) });
   const { header } = await client.deleteRange({ key: bytes('a'), rangeEnd: bytes('e') });
@@ -197,6 +207,9 @@ await t.test('a store over its quota refuses puts, and recovers after deletes an
   await t.rejects(fill(client, 1000, 1000), { code: 'noSpace' });
   await t.rejects(client.put({ key: bytes('tiny') }), { code: 'noSpace' }, 'even a put that would fit is refused');
   await t.rejects(client.txn({ success: [{ requestPut: { key: bytes('tiny') } }] }), { code: 'noSpace' });
+  const { appliedIndex } = server.machine;
+  t.match(await post(server, '/v3/lease/grant', '{"TTL":60}'), { body: { message: /database space exceeded/u } });
+  t.equal(server.machine.appliedIndex, appliedIndex, 'a refused lease does not grow the log');
   t.match((await client.status()).errors, [/alarm:NOSPACE/u]);
   t.match(await post(server, '/v3/maintenance/alarm', '{}'), { body: { alarms: [{ alarm: 'NOSPACE' }] } });
   t.equal((await server.fetch('/health')).status, 503);

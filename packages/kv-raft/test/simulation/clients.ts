@@ -1,6 +1,7 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { isEtcdError, type RangeResponse, type RequestOp, type TxnResponse } from '@naru/etcd';
 import type { SeededRandom, VirtualClock } from '@naru/testkit';
+import { DamagedFileError } from '../../src/disk/file-sources.ts';
 import { inside } from '../mvcc/model.ts';
 import type { Host, Running } from './host.ts';
 import { clientKv, responseInModelWords } from './model-results.ts';
@@ -76,7 +77,9 @@ export class Clients {
       try {
         await work(random);
       } catch (error) {
-        this.#oracle.fail(`a client fails: ${error instanceof Error ? error.stack : String(error)}`);
+        // The member exits with that error too, which is allowed only after injected damage.
+        if (!(error instanceof DamagedFileError))
+          this.#oracle.fail(`a client fails: ${error instanceof Error ? error.stack : String(error)}`);
       }
       await this.#options.clock.sleep(random.integer(1, 60));
     }

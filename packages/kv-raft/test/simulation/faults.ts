@@ -29,6 +29,8 @@ export const faultNames = [
   'snapshot-rot',
   'wipe',
   'restart-all',
+  'small-disk',
+  'live-rot',
 ] as const;
 export type FaultName = (typeof faultNames)[number];
 
@@ -48,6 +50,7 @@ const moments = [
   'wipe',
   'wipe',
   'restart-all',
+  'live-rot',
 ] as const satisfies readonly FaultName[];
 
 /** Bounds of a sync's duration on a healthy disk. */
@@ -108,6 +111,8 @@ export class Faults {
         return this.#rot(host);
       case 'snapshot-rot':
         return this.#rotSnapshot(host);
+      case 'live-rot':
+        return this.#rotLive(host);
       case 'wipe':
         return random.chance(0.2) ? this.#wipe(host) : this.#restartAll(host);
       case 'restart-all':
@@ -254,7 +259,23 @@ export class Faults {
     host.disk.rot(path, random.integer(0, host.disk.contents(path).length - 1));
   }
 
-  /** Flips a bit of the log, but not of its last record, where it would look like a torn write. */
+  /** Flips bits of a running member's file. It exits if it reads one, and never serves a wrong value. */
+  #rotLive(host: Host): void {
+    const { random } = this.#options;
+    // Damage to the last segment can look like a torn write.
+    const paths = host.disk
+      .paths()
+      .filter((each) => !each.endsWith('.tmp'))
+      .slice(0, -1);
+    if (paths.length === 0 || !this.#mayDamage(host)) return;
+    const path = random.pick(paths);
+    const { length } = host.disk.contents(path);
+    host.damage = 'live';
+    for (let offset = random.integer(0, length - 1); offset < length; offset += random.integer(1, 50))
+      host.disk.rot(path, offset);
+  }
+
+  /** Flips a bit of the log that a restart needs, but not of its last record, where it would look like a torn write. */
   #rot(host: Host): void {
     const { random } = this.#options;
     if (!this.#mayDamage(host)) return;
@@ -266,13 +287,20 @@ export class Faults {
   }
 }
 
+const indexInName = (path: string): number => Number.parseInt(path.slice(path.lastIndexOf('-') + 1), 16);
+
 function recordsOf(
   host: Host,
   random: SeededRandom,
 ): ({ readonly path: string; readonly offset: number } | undefined)[] {
   const dir = join(`/${host.name}`, 'member', 'wal');
   const places: { readonly path: string; readonly offset: number }[] = [];
-  for (const path of host.disk.paths().filter((each) => each.startsWith(dir) && each.endsWith('.wal'))) {
+  const paths = host.disk.paths();
+  const snapshotIndex = Math.max(0, ...paths.filter((each) => each.endsWith('.snap')).map(indexInName));
+  const segments = paths.filter((each) => each.startsWith(dir) && each.endsWith('.wal'));
+  for (const path of segments.slice(
+    segments.findLastIndex((each, i) => i === 0 || indexInName(each) <= snapshotIndex),
+  )) {
     const segment = host.disk.contents(path);
     for (let offset = 0; offset < segment.length;) {
       const record = recordAt(segment, offset);

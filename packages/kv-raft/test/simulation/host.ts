@@ -1,11 +1,11 @@
 import { silentLogger } from '@naru/component';
 import { SimulatedDisk, type SeededRandom, type VirtualClock } from '@naru/testkit';
+import type { ByteSource } from '../../src/codec/extent.ts';
 import type { CommandEntry, SnapshotOptions, StateMachine } from '../../src/consensus.ts';
 import type { Member } from '../../src/driver/member.ts';
 import { openMember } from '../../src/driver/open-member.ts';
 import type { Message } from '../../src/raft/message.ts';
-import { EntryArchive } from '../../src/raft/entry-archive.ts';
-import { MemoryScratch, newArchive } from '../mvcc/memory-scratch.ts';
+import { newArchive } from '../mvcc/memory-sources.ts';
 import { Replica, Services } from '../../src/server/services.ts';
 import type { CommandResult, KvStateMachine } from '../../src/state-machine/state-machine.ts';
 import { inspect, isDeepStrictEqual } from 'node:util';
@@ -33,6 +33,10 @@ class WatchedMachine implements StateMachine<CommandResult> {
     return this.#machine.appliedIndex;
   }
 
+  get sizeBytes(): number {
+    return this.#machine.sizeBytes;
+  }
+
   apply(entries: readonly CommandEntry[]): readonly CommandResult[] {
     let previous = this.#machine.appliedIndex;
     const applied = entries.map((entry) => {
@@ -55,8 +59,8 @@ class WatchedMachine implements StateMachine<CommandResult> {
     return this.#machine.snapshot(options);
   }
 
-  async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    await this.#machine.restore(chunks);
+  async restore(chunks: AsyncIterable<Uint8Array>, source?: ByteSource): Promise<void> {
+    await this.#machine.restore(chunks, source);
     this.#oracle.counts.restores++;
     this.#oracle.check(this.#name, this.#machine, { now: true });
   }
@@ -79,6 +83,7 @@ export interface HostOptions {
   readonly clockRate: number;
   readonly syncMs: readonly [number, number];
   readonly quotaBackendBytes: number;
+  readonly diskBytes: number;
   readonly onSend: (host: Host, message: Message) => void;
   /** Called when the process exits by itself. */
   readonly onFailure: (host: Host, error: unknown) => void;
@@ -106,8 +111,8 @@ export class Host {
   life = 0;
   /** The process was started and has not ended, though it may not serve yet. */
   isUp = false;
-  /** The injected damage: a flipped bit in the log or in a snapshot, or the loss of the log or of all files. */
-  damage: 'log' | 'snapshot' | 'wiped' | undefined;
+  /** The injected damage: a flipped bit in the log, in a snapshot or in any file of a live member, or the loss of the log or of all files. */
+  damage: 'log' | 'snapshot' | 'live' | 'wiped' | undefined;
   /** The member will never serve again, because its files are damaged. */
   isRefused = false;
   /** It has served before. */
@@ -121,6 +126,7 @@ export class Host {
     this.#machineClock = new MachineClock(options.clock);
     const random = options.random.fork();
     this.disk = new SimulatedDisk({ clock: this.#machineClock, random, syncMs: options.syncMs });
+    this.disk.capacityBytes = options.diskBytes;
     this.#clock = new ProcessClock(this.#machineClock, 1);
   }
 
@@ -132,20 +138,21 @@ export class Host {
     const clock = new ProcessClock(this.#machineClock, clockRate);
     this.#clock = clock;
     // Values grow from two bytes to four or five, so each life archives a different share of them, and packs the others into runs.
-    const replica = new Replica(clock, { newArchive: () => newArchive(new MemoryScratch(), 400, 2 + (life % 3)) });
+    const replica = new Replica(clock, { newArchive: () => newArchive(400, 2 + (life % 3)) });
     const machine = new WatchedMachine(name, replica.machine, oracle);
     const { names, state } = this.#options.initialCluster();
+    const discovery = new SimulatedDiscovery({ name, life, network: this.#options.network, clock });
     const opened = openMember<CommandResult>({
       name,
       dataDir: `/${name}`,
       initialCluster: names.map((each) => ({ name: each, peerUrls: [`http://${each}`] })),
       initialClusterState: state,
-      discovery: new SimulatedDiscovery({ name, life, network: this.#options.network, clock }),
+      discovery,
       advertiseClientUrls: [`http://client.${name}`],
       electionTimeoutMs: ELECTION_TIMEOUT_MS,
       snapshotCount,
       snapshotCatchUpEntries: snapshotCount >> 2,
-      entryArchive: new EntryArchive(new MemoryScratch(), { keptBytesMax: 200 }),
+      logCacheBytes: 200,
       walSegmentBytes: 10_000,
       batchBytesMax,
       stateMachine: machine,
@@ -154,6 +161,7 @@ export class Host {
           name,
           network: this.#options.network,
           clock,
+          onReport: (id, report) => discovery.received(id, report),
           onSend: (message) => {
             // Both are sent only when their term is on disk.
             if (message.type === 'MsgAppResp' || message.type === 'MsgVote') this.hasSeenElection = true;

@@ -64,9 +64,9 @@ export const plants: readonly Plant[] = [
   },
   {
     name: 'apply-twice-after-a-restart',
-    file: 'driver/open-member.ts',
-    find: 'return { index: header.index, term: header.term, confState: header.confState };',
-    replace: 'return { index: header.index - 1, term: header.term, confState: header.confState };',
+    file: 'driver/recover.ts',
+    find: 'snapshot = { index: header.index, term: header.term, confState: header.confState };',
+    replace: 'snapshot = { index: header.index - 1, term: header.term, confState: header.confState };',
     budget: 40,
   },
   {
@@ -204,9 +204,9 @@ export const plants: readonly Plant[] = [
   },
   {
     name: 'snapshot-with-another-index-than-its-data',
-    file: 'driver/applier.ts',
-    find: 'const metadata = { index, term: this.#appliedTerm,',
-    replace: 'const metadata = { index: index - 1, term: this.#appliedTerm,',
+    file: 'driver/snapshotter.ts',
+    find: 'const metadata = { index, term,',
+    replace: 'const metadata = { index: index - 1, term,',
     budget: 40,
   },
   {
@@ -251,32 +251,57 @@ export const plants: readonly Plant[] = [
   {
     name: 'compaction-drops-live-versions',
     file: 'mvcc/key-record.ts',
-    find: 'const keepFrom = firstKept(this.#entries, compactRevision);',
-    replace: 'const keepFrom = firstKept(this.#entries, compactRevision) + 1;',
+    find: 'this.#entries = this.#entries.slice(keepFrom);',
+    replace: 'this.#entries = this.#entries.slice(keepFrom + 1);',
     budget: 15,
   },
   {
     name: 'moved-value-keeps-its-old-position',
     file: 'mvcc/version-archive.ts',
-    find: 'version.position = this.#scratch.append(',
-    replace: 'this.#scratch.append(',
+    find: 'item.position = position;',
+    replace: '',
     budget: 15,
   },
   {
-    name: 'restart-loses-archived-entries',
-    file: 'driver/open-member.ts',
-    find: '[...replay.entries, ...replay.archived]',
-    replace: 'replay.entries',
+    name: 'read-an-overwritten-entry',
+    file: 'wal/entry-places.ts',
+    find: 'findLast(({ firstIndex }) => firstIndex <= index)',
+    replace: 'find(({ firstIndex, positions }) => firstIndex <= index && index < firstIndex + positions.length)',
+    budget: 40,
+    faults: ['partition'],
+  },
+  {
+    name: 'log-outlives-its-segments',
+    file: 'driver/snapshotter.ts',
+    find: 'raft.compact(Math.min(oldest.index, wal.firstIndexFor(oldest.index) - 1));',
+    replace: '',
+    budget: 40,
+    faults: ['small-disk', 'kill'],
+  },
+  {
+    name: 'serve-damaged-bytes',
+    file: 'disk/file-sources.ts',
+    find: 'checksumOf(bytes) !== checksum',
+    replace: 'false',
     budget: 15,
+    faults: ['live-rot'],
+  },
+  {
+    name: 'old-files-stay-open',
+    file: 'snapshot/snapshot-store.ts',
+    find: 'options.onSaved?.(source);',
+    replace: '',
+    budget: 1,
+    test: 'simulation/disks.test.ts',
   },
   {
     name: 'compare-before-the-proposal',
     file: 'server/kv-server.ts',
-    find: "return await this.#proposer.propose<'txn'>(operation",
+    find: 'const write = ',
     replace:
       'const { succeeded } = executeTxn(this.#machine.store, { ...operation, success: [], failure: [] });\n' +
-      '    const taken = succeeded ? operation.success : operation.failure;\n' +
-      "    return await this.#proposer.propose<'txn'>({ ...operation, compare: [], success: taken }",
+      '    operation = { ...operation, compare: [], success: succeeded ? operation.success : operation.failure };\n' +
+      '    const write = ',
     budget: 40,
   },
   {

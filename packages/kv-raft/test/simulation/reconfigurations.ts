@@ -27,6 +27,8 @@ export class Reconfigurations {
   #names = 0;
   #busy = false;
   readonly counts = { changes: 0 };
+  /** The hosts whose removal was acknowledged. */
+  readonly removed = new Set<string>();
 
   constructor(options: ReconfigurationsOptions) {
     this.#options = options;
@@ -126,6 +128,7 @@ export class Reconfigurations {
     note(`change asked for: ${change.type}`);
     const asked = running.member.changeMembership(change, { signal: timeout.signal }).then((member) => {
       this.counts.changes++;
+      if (change.type === 'remove') this.removed.add(hostNameOf(member));
       note(`change made: ${change.type} ${hostNameOf(member)}`);
     });
     try {

@@ -5,14 +5,13 @@ import type { MemberNetwork } from './simulated-transport.ts';
 
 const ANSWER_TIMEOUT_MS = 700;
 
-/** Peer discovery for a member without a log, over the faulty simulated network. */
+/** Peer discovery over the faulty simulated network. */
 export class SimulatedDiscovery implements Discovery {
   readonly #name: string;
   readonly #network: MemberNetwork;
   readonly #clock: Clock;
   readonly #waiting = new Map<number, (report: PeerReport | undefined) => void>();
   #served: PeerReport | undefined;
-  #isAttached = false;
   #questions: number;
 
   /** `life` is the process's incarnation, so that responses to an earlier one are ignored. */
@@ -42,6 +41,10 @@ export class SimulatedDiscovery implements Discovery {
     return report === undefined ? undefined : decodeReport(encodeReport(report));
   }
 
+  received(id: number, report: PeerReport): void {
+    this.#waiting.get(id)?.(report);
+  }
+
   async serve(report: PeerReport): Promise<AsyncDisposable> {
     this.#attach();
     this.#served = report;
@@ -54,11 +57,10 @@ export class SimulatedDiscovery implements Discovery {
 
   /** The member's transport takes the name over when it starts. */
   #attach(): void {
-    if (this.#isAttached) return;
-    this.#isAttached = true;
+    if (this.#network.isAttached(this.#name)) return;
     this.#network.attach(this.#name, (from, payload) => {
       this.#clock.after(0, () => {
-        if (payload.type === 'report') this.#waiting.get(payload.id)?.(payload.report);
+        if (payload.type === 'report') this.received(payload.id, payload.report);
         if (payload.type === 'question' && this.#served !== undefined)
           this.#network.send(this.#name, from, { type: 'report', id: payload.id, report: this.#served });
       });

@@ -12,7 +12,7 @@ type Payload =
   | { readonly type: 'answer'; readonly id: number; readonly ok: boolean }
   /** Like a peer's status 410: the receiver has been removed from the cluster. */
   | { readonly type: 'removed' }
-  /** Between a member without a log and its peers: see SimulatedDiscovery. */
+  /** See SimulatedDiscovery. */
   | { readonly type: 'question'; readonly id: number }
   | { readonly type: 'report'; readonly id: number; readonly report: PeerReport };
 
@@ -26,6 +26,7 @@ export class SimulatedTransport implements Transport {
   readonly #network: MemberNetwork;
   readonly #clock: Clock;
   readonly #onSend: (message: Message) => void;
+  readonly #onReport: (id: number, report: PeerReport) => void;
   readonly #names = new Map<bigint, string>();
   readonly #unreachable = new Set<bigint>();
   readonly #snapshots = new Map<number, (ok: boolean) => void>();
@@ -38,7 +39,9 @@ export class SimulatedTransport implements Transport {
     readonly clock: Clock;
     /** Called for each message that is sent, even if it is lost. */
     readonly onSend: (message: Message) => void;
+    readonly onReport: (id: number, report: PeerReport) => void;
   }) {
+    this.#onReport = options.onReport;
     this.#name = options.name;
     this.#onSend = options.onSend;
     this.#network = options.network;
@@ -134,6 +137,7 @@ export class SimulatedTransport implements Transport {
           this.#network.send(this.#name, from, { type: 'report', id: payload.id, report: this.#handlers.report() });
         return;
       case 'report':
+        this.#onReport(payload.id, payload.report);
         return;
       default:
         payload satisfies never;

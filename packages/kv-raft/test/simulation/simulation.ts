@@ -48,6 +48,8 @@ const CLIENTS = 6;
 const LEASE_CLIENTS = 2;
 const WATCHERS = 4;
 const SMALL_QUOTA_BYTES = 60_000;
+/** The clients fill such a disk within seconds. */
+const SMALL_DISK_BYTES = 160_000;
 const CLOCK_RATE = { min: 0.8, max: 1.2 };
 /** Share of the seeds in which faults begin while the cluster is still being founded. */
 const EARLY_FAULTS_SHARE = 0.25;
@@ -57,6 +59,7 @@ const FOUNDING_MS_MAX = 10_000;
 const refusals = {
   log: /^WalCorruptError/u,
   snapshot: /no usable snapshot|entries are missing/u,
+  live: /^WalCorruptError|no usable snapshot|entries are missing/u,
   wiped: /^LostLogError|was removed from the cluster|entries are missing/u,
 } as const satisfies Record<NonNullable<Host['damage']>, RegExp>;
 
@@ -144,6 +147,7 @@ export class Simulation {
         clockRate: isSkewed ? CLOCK_RATE.min + (CLOCK_RATE.max - CLOCK_RATE.min) * random.next() : 1,
         syncMs,
         quotaBackendBytes: this.#enabled.has('small-quota') ? SMALL_QUOTA_BYTES : 1 << 30,
+        diskBytes: this.#enabled.has('small-disk') ? SMALL_DISK_BYTES : Infinity,
         onSend: (host, message) => {
           this.#wire.sent(message);
           this.#faults.sent(host, message);
@@ -218,8 +222,11 @@ export class Simulation {
     const reason = error instanceof Error ? error : new Error(String(error));
     this.#oracle.note(`${host.name} ended: ${reason.message}`);
     if (reason.message.includes('simulated fault')) return;
-    if (reason.name === 'MemberRemovedError') {
-      if (!this.#isRemoved(host.name)) this.#oracle.fail(`${host.name} believes that it was removed`);
+    if (host.damage === 'live' && reason.name === 'DamagedFileError') return;
+    const isRemovedFounder = !host.hasServed && reason.message.includes('was removed from the cluster');
+    if (reason.name === 'MemberRemovedError' || isRemovedFounder) {
+      if (!this.#isRemoved(host.name) && !this.#reconfigurations.removed.has(host.name))
+        this.#oracle.fail(`${host.name} believes that it was removed`);
       this.#hosts = this.#hosts.filter((each) => each !== host);
       return;
     }
@@ -252,7 +259,7 @@ export class Simulation {
     await this.#until('all members serve, and lost ones are replaced', () => this.#isInOrder());
     const { acknowledged } = this.#clients.counts;
     await this.#until('there is progress', () => {
-      if (this.#enabled.has('small-quota')) void this.#makeRoom();
+      if (this.#enabled.has('small-quota') || this.#enabled.has('small-disk')) void this.#makeRoom();
       return this.#clients.counts.acknowledged >= acknowledged + 30;
     });
     this.#clients.active = false;

@@ -3,20 +3,29 @@ import { Host } from './host.ts';
 import { Oracle } from './oracle.ts';
 import type { MemberNetwork } from './simulated-transport.ts';
 
+interface ThreeMembersOptions {
+  readonly seed: number;
+  /** About how long each sync of a disk takes. */
+  readonly syncMs: number;
+  readonly diskBytes?: number;
+}
+
 /** Three running members on simulated disks and a fast network, without injected faults. */
 export class ThreeMembers implements Disposable {
   readonly clock = new VirtualClock(undefined, { settleTurns: 1 });
   readonly hosts: readonly Host[];
+  onFailure = (error: unknown): void => {
+    throw error;
+  };
 
-  /** `syncMs`: about how long each sync of a disk takes. */
-  static async start(options: { readonly seed: number; readonly syncMs: number }): Promise<ThreeMembers> {
+  static async start(options: ThreeMembersOptions): Promise<ThreeMembers> {
     const members = new ThreeMembers(options);
     for (const host of members.hosts) host.start();
     while (members.hosts.some(({ running }) => running === undefined)) await members.clock.advance(10);
     return members;
   }
 
-  private constructor({ seed, syncMs }: { readonly seed: number; readonly syncMs: number }) {
+  private constructor({ seed, syncMs, diskBytes = Infinity }: ThreeMembersOptions) {
     const { clock } = this;
     const random = new SeededRandom(seed);
     const network: MemberNetwork = new SimulatedNetwork({ clock, random: random.fork() });
@@ -33,10 +42,9 @@ export class ThreeMembers implements Disposable {
           initialCluster: () => ({ names, state: 'new' }),
           syncMs: [Math.floor(syncMs * 0.8), Math.ceil(syncMs * 1.2)],
           quotaBackendBytes: 1 << 30,
+          diskBytes,
           onSend: () => undefined,
-          onFailure: (_host, error) => {
-            throw error;
-          },
+          onFailure: (_host, error) => this.onFailure(error),
         }),
     );
   }

@@ -27,6 +27,10 @@ class Socket implements WatchOutput<string> {
     return this.unread.reduce((sum, each) => sum + each.length, 0) * SOCKET_SCALE;
   }
 
+  fail(error: Error): void {
+    throw error;
+  }
+
   write(response: string | Buffer): void {
     this.unread.push(response.toString());
   }

@@ -2,12 +2,13 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import { checksumOf, type ByteSource } from '../../src/codec/extent.ts';
 import { DecodeError } from '../../src/codec/bytes.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
 import { decodeSnapshot, encodeSnapshot, type SnapshotHeader } from '../../src/snapshot/snapshot-file.ts';
 import { SnapshotStore } from '../../src/snapshot/snapshot-store.ts';
-import { isSnapshotDue } from '../../src/snapshot/snapshot-trigger.ts';
+import { isSnapshotDue } from '../../src/snapshot/disk-budget.ts';
 
 function header(index: number, term = 2): SnapshotHeader {
   const confState = { ...emptyConfState, voters: [1n, 2n], learners: [3n] };
@@ -84,21 +85,56 @@ await t.test('the snapshot directory', async (t) => {
     t.ok(ended);
   });
 
-  await t.test('pruning keeps the newest snapshots that the WAL records', async (t) => {
-    for (const index of [10, 20, 30, 40, 50]) await store.save(header(index), chunks(`state at ${index}`));
-    t.strictSame(
-      (await store.list()).map(({ index }) => index),
-      [50, 40, 30, 20, 10],
-    );
-    const known = [10, 20, 30, 40].map((index) => ({ index, term: 2 }));
-    t.match(await store.prune(known, 2), { index: 30 });
-    t.strictSame(
-      (await store.list()).map(({ index }) => index),
-      [50, 40, 30],
-      'a newer one may have just been received',
-    );
-    t.equal((await collect((await store.open({ index: 40, term: 2 })).chunks)).toString(), 'state at 40');
-  });
+  await t.test(
+    'a snapshot is synced in steps, and any range of it can be read back, also after its removal',
+    async (t) => {
+      const parts = [5, 3_000_000, 1, 70_000].map((length) => ''.padEnd(length, `${length} bytes`));
+      const whole = Buffer.from(parts.join(''));
+      const sources: ByteSource[] = [];
+      const keep = (source?: ByteSource): void => {
+        source?.retain();
+        if (source !== undefined) sources.push(source);
+      };
+      let [unsynced, mostUnsynced] = [0, 0];
+      const create: typeof nodeDisk.create = async (path) => {
+        const file = await nodeDisk.create(path);
+        const write = file.write.bind(file);
+        file.write = async (bytes, position) => {
+          mostUnsynced = Math.max(mostUnsynced, (unsynced += bytes.length));
+          await write(bytes, position);
+        };
+        file.datasync = async () => void (unsynced = 0);
+        return file;
+      };
+      await new SnapshotStore({ disk: { ...nodeDisk, create }, directory }).save(header(40), chunks(...parts), {
+        onSaved: keep,
+      });
+      t.ok(mostUnsynced < 1_100_000 && unsynced === 0, `${mostUnsynced} bytes in one sync`);
+      await store.restore(header(40), {
+        async restore(stream, source) {
+          t.ok(whole.equals(await collect(stream)));
+          keep(source);
+        },
+      });
+      await store.save(header(50), chunks('state at 50'));
+      await store.remove(({ index }) => index < 50);
+      t.same(await store.list(), [{ index: 50, term: 2 }]);
+      t.equal(sources.length, 2);
+      for (const source of sources) {
+        for (const [position, end] of [
+          [0, 5],
+          [4, 6],
+          [5, 3_000_005],
+          [3_000_005, 3_000_006],
+          [0, whole.length],
+        ] as const) {
+          const part = whole.subarray(position, end);
+          t.ok(part.equals(source.read({ source, position, length: part.length, checksum: checksumOf(part) })));
+        }
+        source.release();
+      }
+    },
+  );
 
   await t.test('a damaged file is detected, and partial files of a crash are removed at startup', async (t) => {
     const name = (await readdir(directory)).sort().at(-1) ?? '';
@@ -106,7 +142,7 @@ await t.test('the snapshot directory', async (t) => {
     const bytes = await readFile(path);
     bytes[bytes.length - 20] = (bytes[bytes.length - 20] ?? 0) ^ 4;
     await writeFile(path, bytes);
-    const opened = await store.open({ index: 50, term: 2 });
+    const opened = await decodeSnapshot(store.readBytes({ index: 50, term: 2 }));
     await t.rejects(collect(opened.chunks), DecodeError);
     await writeFile(join(directory, 'x.snap.1.tmp'), 'half');
     await store.start();
@@ -116,8 +152,15 @@ await t.test('the snapshot directory', async (t) => {
 
 await t.test('a larger store waits for a proportionally longer log before its next snapshot', async (t) => {
   const MIB = 2 ** 20;
-  const isDue = (entries: number, logMib: number, snapshotMib: number): boolean =>
-    isSnapshotDue({ entries, bytes: logMib * MIB }, 1000, snapshotMib * MIB);
+  const unlimited = { totalBytes: Infinity, freeBytes: Infinity };
+  const isDue = (entries: number, logMib: number, snapshotMib: number, storeMib = snapshotMib): boolean =>
+    isSnapshotDue(
+      { ...unlimited, storeBytes: storeMib * MIB },
+      { entries, logBytes: logMib * MIB, snapshotBytes: snapshotMib * MIB },
+      1000,
+    );
   t.strictSame([isDue(999, 31, 1), isDue(1000, 0, 1), isDue(1, 32, 1)], [false, true, true]);
   t.strictSame([isDue(7999, 2047, 2048), isDue(8000, 0, 2048), isDue(1, 2048, 2048)], [false, true, true]);
+  t.notOk(isDue(1, 500, 1, 400), 'a log of live values is not copied');
+  t.ok(isDue(1, 0, 500, 100), 'a snapshot of deleted values is replaced');
 });

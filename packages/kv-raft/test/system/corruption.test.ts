@@ -6,6 +6,7 @@ import { eventually, StoreCluster, type StoreMember } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { readSnapshot, writeSnapshot } from '../../src/state-machine/snapshot-stream.ts';
+import { decodeSnapshot } from '../../src/snapshot/snapshot-file.ts';
 import { SnapshotStore } from '../../src/snapshot/snapshot-store.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
@@ -15,7 +16,7 @@ async function tamper(dataDir: string): Promise<void> {
   const snapshots = new SnapshotStore({ disk: nodeDisk, directory: join(dataDir, 'member', 'snap') });
   const [newest] = await snapshots.list();
   if (newest === undefined) throw new Error('no snapshot');
-  const { header, chunks } = await snapshots.open(newest);
+  const { header, chunks } = await decodeSnapshot(snapshots.readBytes(newest));
   const { store, header: kv } = await readSnapshot(chunks);
   const version = store.get('kept', kv.revision);
   if (version === undefined) throw new Error('no such key');

@@ -5,6 +5,7 @@ import { eventually, StoreCluster, type StoreMember } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
 import { readWhole } from '../../src/disk/disk.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
+import { readEntry } from '../../src/raft/entry-archive.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { recordAt } from '../../src/wal/record.ts';
 import { replayWal } from '../../src/wal/replay.ts';
@@ -32,7 +33,7 @@ await t.test('a member whose committed log conflicts with the leader’s stops a
   const walDirectory = join(c.dataDir, 'member', 'wal');
   const committed = async (): Promise<readonly Entry[]> => {
     const { entries, hardState } = await replayWal(nodeDisk, walDirectory);
-    return entries.filter(({ index }) => index <= hardState.commit);
+    return entries.filter(({ index }) => index <= hardState.commit).map(readEntry);
   };
   const before = await committed();
   // The others reach a later term, so that this member cannot win an election, and that entry conflicts. Each election adds a term.

@@ -5,11 +5,11 @@ import { crc32c } from '@node-rs/crc32';
 import { SeededRandom, SimulatedDisk, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
-import { EntryArchive } from '../../src/raft/entry-archive.ts';
+import { readEntry } from '../../src/raft/entry-archive.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { WalCorruptError } from '../../src/wal/replay.ts';
 import { Wal, type WalOptions } from '../../src/wal/wal.ts';
-import { MemoryScratch } from '../mvcc/memory-scratch.ts';
+import { openWal } from './open-wal.ts';
 
 const metadata = { memberId: 0xabcn, clusterId: 0xdefn };
 
@@ -19,12 +19,6 @@ function entry(index: number, term = 1, text = `entry ${index}`): Entry {
 
 function entries(from: number, to: number, term = 1): Entry[] {
   return Array.from({ length: to - from + 1 }, (_, i) => entry(from + i, term));
-}
-
-async function reopen(options: WalOptions): Promise<NonNullable<Awaited<ReturnType<typeof Wal.open>>>> {
-  const opened = await Wal.open(options);
-  if (opened === undefined) throw new Error('no log');
-  return opened;
 }
 
 await t.test('CRC-32C gives the standard check value, also incrementally', async (t) => {
@@ -45,45 +39,38 @@ await t.test('the WAL on real files', async (t) => {
   const lastSegment = async ({ directory }: WalOptions): Promise<string> =>
     join(directory, (await readdir(directory)).sort().at(-1) ?? '');
 
-  await t.test(
-    'a replay archives the entries beyond the limit, and releases those that were overwritten',
-    async (t) => {
-      const at = options();
-      const wal = await Wal.create(at, metadata);
-      await wal.append({ entries: entries(1, 9) });
-      await wal.append({ entries: entries(3, 5, 2) });
-      await wal.close();
-      const memory = new MemoryScratch();
-      const archive = new EntryArchive(memory, { keptBytesMax: 30 });
-      const opened = await Wal.open(at, 0, archive);
-      await opened?.wal.close();
-      t.same(opened?.replay.entries, entries(1, 2));
-      t.same(
-        opened?.replay.archived.map((each) => archive.unpack(each)),
-        entries(3, 5, 2),
-      );
-      t.equal(memory.items.size, 3);
-    },
-  );
+  await t.test('a replay archives the entries beyond the limit, and reads the last write of each', async (t) => {
+    const at = options();
+    const wal = await Wal.create(at, metadata);
+    await wal.append({ entries: entries(1, 9) });
+    await wal.append({ entries: entries(3, 5, 2) });
+    await wal.close();
+    const opened = await openWal(at, { keptBytesMax: 30 });
+    t.same(
+      opened.replay.entries.map((each) => 'data' in each),
+      [true, true, false, false, false],
+    );
+    t.same(opened.replay.entries.map(readEntry), [...entries(1, 2), ...entries(3, 5, 2)]);
+    await opened.wal.close();
+  });
 
   await t.test('appended entries are replayed in order after reopening', async (t) => {
     const at = options();
-    t.equal(await Wal.open(at), undefined, 'no WAL exists yet');
     const wal = await Wal.create(at, metadata);
     await wal.append({ entries: entries(1, 3), hardState: { term: 1, vote: 7n, commit: 2 } });
     await wal.append({ entries: [{ ...entry(4), type: 'conf-change' }] });
     wal.appendLazily({ hardState: { term: 1, vote: 7n, commit: 4 } });
     await wal.close();
-    const { wal: again, replay } = await reopen(at);
+    const { wal: again, replay } = await openWal(at);
     t.strictSame(replay.metadata, metadata);
     t.strictSame(replay.hardState, { term: 1, vote: 7n, commit: 4 });
     t.strictSame(
-      replay.entries.map(({ index, type, data }) => [index, type, Buffer.from(data).toString()]),
+      replay.entries.map(readEntry).map(({ index, type, data }) => [index, type, Buffer.from(data).toString()]),
       [1, 2, 3, 4].map((i) => [i, i === 4 ? 'conf-change' : 'normal', `entry ${i}`]),
     );
     await again.append({ entries: [entry(5)] });
     await again.close();
-    const last = await reopen(at);
+    const last = await openWal(at);
     t.equal(last.replay.entries.length, 5);
     await last.wal.close();
   });
@@ -92,7 +79,7 @@ await t.test('the WAL on real files', async (t) => {
     const at = options();
     await (await Wal.create(at, metadata)).close();
     await truncate(await lastSegment(at), 0);
-    await t.rejects(Wal.open(at), { name: 'WalCorruptError', offset: 0 });
+    await t.rejects(openWal(at), { name: 'WalCorruptError', offset: 0 });
   });
 
   await t.test('overwriting an entry truncates the entries after it', async (t) => {
@@ -101,7 +88,7 @@ await t.test('the WAL on real files', async (t) => {
     await wal.append({ entries: entries(1, 5, 1) });
     await wal.append({ entries: entries(3, 4, 2) });
     await wal.close();
-    const { wal: again, replay } = await reopen(at);
+    const { wal: again, replay } = await openWal(at);
     t.strictSame(
       replay.entries.map(({ index, term }) => [index, term]),
       [
@@ -128,13 +115,13 @@ await t.test('the WAL on real files', async (t) => {
       [6, []],
       [7, []],
     ] as const) {
-      const opened = await Wal.open(at, after);
+      const opened = await openWal(at, { after });
       t.strictSame(
-        opened?.replay.entries.map(({ index }) => index),
+        opened.replay.entries.map(({ index }) => index),
         kept,
       );
-      t.equal(opened?.replay.lastIndex, 6);
-      await opened?.wal.close();
+      t.equal(opened.replay.lastIndex, 6);
+      await opened.wal.close();
     }
   });
 
@@ -151,12 +138,12 @@ await t.test('the WAL on real files', async (t) => {
       const full = await readFile(path);
       for (let size = whole; size < full.length; size += 97) {
         await writeFile(path, full.subarray(0, size));
-        const { wal: again, replay } = await reopen(at);
+        const { wal: again, replay } = await openWal(at);
         t.equal(replay.entries.length, 2);
         t.equal(replay.tornBytes, size - whole);
         await again.append({ entries: entries(3, 3, 2) });
         await again.close();
-        const last = await reopen(at);
+        const last = await openWal(at);
         t.strictSame([last.replay.entries.length, last.replay.tornBytes], [3, 0]);
         await last.wal.close();
       }
@@ -169,7 +156,7 @@ await t.test('the WAL on real files', async (t) => {
     await wal.append({ entries: entries(1, 2) });
     await wal.close();
     await appendFile(await lastSegment(at), Buffer.alloc(5000));
-    const { wal: again, replay } = await reopen(at);
+    const { wal: again, replay } = await openWal(at);
     t.strictSame([replay.entries.length, replay.tornBytes], [2, 5000]);
     await again.close();
   });
@@ -190,7 +177,7 @@ await t.test('the WAL on real files', async (t) => {
       const damaged = Buffer.from(full);
       damaged[offset] = (damaged[offset] ?? 0) ^ 0x10;
       await writeFile(path, damaged);
-      const error: unknown = await Wal.open(at).catch((reason: unknown) => reason);
+      const error: unknown = await openWal(at).catch((reason: unknown) => reason);
       t.ok(error instanceof WalCorruptError, `byte ${offset}`);
       t.match(error, { path, offset: record, message: new RegExp(`${path}.* offset ${record}`, 'u') });
       t.equal((await stat(path)).size, full.length, 'the file is not truncated');
@@ -209,7 +196,7 @@ await t.test('the WAL on real files', async (t) => {
     const after = await readdir(at.directory);
     t.ok(after.length < before.length && after.length > 1);
     await wal.close();
-    const { wal: again, replay } = await reopen(at);
+    const { wal: again, replay } = await openWal(at);
     t.ok((replay.entries[0]?.index ?? 99) <= 31, 'everything after the snapshot is there');
     t.equal(replay.entries.at(-1)?.index, 40);
     t.strictSame(replay.marks, [{ index: 30, term: 1 }]);
@@ -217,9 +204,9 @@ await t.test('the WAL on real files', async (t) => {
     await again.close();
     const segments = (await readdir(at.directory)).sort();
     await rm(join(at.directory, segments[1] ?? ''));
-    if (segments.length > 2) await t.rejects(Wal.open(at), WalCorruptError);
+    if (segments.length > 2) await t.rejects(openWal(at), WalCorruptError);
     await truncate(join(at.directory, segments[0] ?? ''), 60);
-    await t.rejects(Wal.open(at), WalCorruptError, 'only the last segment can be torn');
+    await t.rejects(openWal(at), WalCorruptError, 'only the last segment can be torn');
   });
 
   await t.test("a segment that ends with a snapshot's mark stays as long as the snapshot is needed", async (t) => {
@@ -232,7 +219,7 @@ await t.test('the WAL on real files', async (t) => {
     while ((await segments()) === 1) await wal.append({ snapshot: { index, term: 1 } });
     await wal.release(index);
     await wal.close();
-    const { wal: again, replay } = await reopen(at);
+    const { wal: again, replay } = await openWal(at);
     t.strictSame(replay.marks.at(-1), { index, term: 1 });
     await again.close();
   });
@@ -243,7 +230,7 @@ await t.test('the WAL on real files', async (t) => {
     await wal.append({ entries: entries(1, 5) });
     await wal.append({ reset: { index: 100, term: 3 }, entries: entries(101, 102, 3) });
     await wal.close();
-    const { wal: again, replay } = await reopen(at);
+    const { wal: again, replay } = await openWal(at);
     t.strictSame(
       replay.entries.map(({ index }) => index),
       [101, 102],
@@ -306,7 +293,7 @@ await t.test('the WAL on a simulated disk', async (t) => {
       }
       disk.crash();
       const atCrash = acknowledged;
-      const { replay } = await run(clock, reopen(options));
+      const { replay } = await run(clock, openWal(options));
       t.ok(replay.entries.length >= atCrash, `seed ${seed}: ${replay.entries.length} of ${atCrash}`);
       for (const [i, { index }] of replay.entries.entries())
         if (index !== i + 1) t.fail(`seed ${seed}: entry ${index}`);
@@ -328,7 +315,7 @@ await t.test('the WAL on a simulated disk', async (t) => {
         'the disk works again, but its contents are unknown',
       );
       disk.kill();
-      const { replay } = await run(clock, reopen(options));
+      const { replay } = await run(clock, openWal(options));
       t.ok(replay.entries.length >= 1 && replay.entries.length <= 2);
     });
 
@@ -340,11 +327,11 @@ await t.test('the WAL on a simulated disk', async (t) => {
     await t.rejects(run(clock, wal.append({ entries: [entry(2)] })), { code: 'EIO' });
     disk.fault = undefined;
     disk.kill();
-    const again = await run(clock, reopen(options));
+    const again = await run(clock, openWal(options));
     t.equal(again.replay.entries.length, 2, 'the entry is replayed from the page cache');
     await run(clock, again.wal.append({ entries: [entry(3)] }));
     disk.crash();
-    const { replay } = await run(clock, reopen(options));
+    const { replay } = await run(clock, openWal(options));
     t.strictSame(
       replay.entries.map(({ index }) => index),
       [1, 2, 3],
@@ -358,6 +345,6 @@ await t.test('the WAL on a simulated disk', async (t) => {
     const path = disk.paths()[0] ?? '';
     disk.rot(path, disk.contents(path).length >> 1);
     disk.crash();
-    await t.rejects(run(clock, reopen(options)), WalCorruptError);
+    await t.rejects(run(clock, openWal(options)), WalCorruptError);
   });
 });

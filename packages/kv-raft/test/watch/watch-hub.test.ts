@@ -1,11 +1,10 @@
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
-import { LeaseStore } from '../../src/lease/lease-store.ts';
 import { contains, type KeyRange } from '../../src/mvcc/operation.ts';
-import { newArchive } from '../mvcc/memory-scratch.ts';
+import { LoggedStore, newArchive } from '../mvcc/memory-sources.ts';
 import { SnapshotLoader, snapshotPayloads } from '../../src/state-machine/snapshot.ts';
 import { wholePayloads } from '../whole-payloads.ts';
-import { MvccStore } from '../../src/mvcc/store.ts';
+import type { MvccStore } from '../../src/mvcc/store.ts';
 import { executeTxn } from '../../src/mvcc/txn.ts';
 import type { Version } from '../../src/mvcc/version.ts';
 import { RangeIndex } from '../../src/watch/range-index.ts';
@@ -108,7 +107,7 @@ function wants(told: Told, change: Version): boolean {
 
 /** A store and its hub, driven step by step. */
 class World {
-  store = new MvccStore(new LeaseStore(), newArchive());
+  store: MvccStore = new LoggedStore();
   readonly history: Version[] = [];
   readonly clients: Client[] = [];
   readonly queue: (() => void)[] = [];

@@ -1,3 +1,5 @@
+import { Buffer } from 'node:buffer';
+
 /** Large enough to make allocations rare, and small enough that little is wasted when a few live bytes pin a slab. */
 const SLAB_BYTES = 256 << 10;
 /** Larger values keep their own buffer. */
@@ -8,7 +10,7 @@ const COPIED_BYTES_MAX = SLAB_BYTES / 8;
  * Retaining them individually among short-lived buffers would fragment the native heap to several times their size.
  */
 export class SlabAllocator {
-  #slab = new Uint8Array();
+  #slab = Buffer.alloc(0);
   #used = 0;
 
   /** Returns a copy of `bytes` in the current slab. Empty and large values are returned unchanged. */
@@ -16,9 +18,8 @@ export class SlabAllocator {
     const { length } = bytes;
     if (length === 0 || length > COPIED_BYTES_MAX) return bytes;
     if (this.#used + length > this.#slab.length) {
-      // V8 allocates resizable buffers with mmap and returns their pages to the OS when they are collected. Ordinary buffers come
-      // from malloc, which retains freed memory.
-      this.#slab = new Uint8Array(new ArrayBuffer(SLAB_BYTES, { maxByteLength: SLAB_BYTES }));
+      // Not a resizable buffer, although V8 would unmap that: each Buffer view of one gets a hidden class of its own.
+      this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
       this.#used = 0;
     }
     const copy = this.#slab.subarray(this.#used, this.#used + length);

@@ -1,0 +1,67 @@
+import { messageOf } from '@naru/component';
+import { checksumOf, type ByteSource, type Extent } from '../codec/extent.ts';
+import type { Disk, FileReader } from './disk.ts';
+
+/** A file no longer holds what was written to it. */
+export class DamagedFileError extends Error {
+  override readonly name = 'DamagedFileError';
+
+  constructor(path: string, cause: unknown) {
+    super(`${path} is damaged (${messageOf(cause)}): check the disk`, { cause });
+  }
+}
+
+interface SourceOptions {
+  /** The name under which to open a file that has not been renamed yet. */
+  readonly temporaryPath?: string;
+  /** Reads a source whose positions are not file offsets. */
+  readonly read?: (file: FileReader, target: Buffer, position: number) => number;
+}
+
+/** Reads values and log entries back from the files that make them durable. Reads are synchronous, like those of etcd's mapped file. */
+export class FileSources {
+  /** Called before a read throws. */
+  onDamage: (error: DamagedFileError) => void = () => {};
+  readonly #disk: Disk;
+  /** Shared by all reads. A snapshot reads every value, and malloc would retain the memory of one buffer for each. */
+  #buffer = Buffer.alloc(0);
+
+  constructor(disk: Disk) {
+    this.#disk = disk;
+  }
+
+  /** The file is open while the source is retained, so it can be deleted before its last reader is done. */
+  of(path: string, { temporaryPath = path, read = readAtOffset }: SourceOptions = {}): ByteSource {
+    let file: FileReader | undefined;
+    let holders = 0;
+    return {
+      retain: () => {
+        file ??= this.#disk.openReader?.(temporaryPath);
+        holders++;
+      },
+      release: () => {
+        if (--holders > 0) return;
+        file?.close();
+        file = undefined;
+      },
+      read: ({ position, length, checksum }: Extent) => {
+        if (file === undefined) throw new Error('released bytes must not be accessed');
+        if (this.#buffer.length < length) this.#buffer = Buffer.allocUnsafeSlow(length);
+        const bytes = this.#buffer.subarray(0, length);
+        try {
+          if (read(file, bytes, position) < length) throw new Error('it is truncated');
+          if (checksumOf(bytes) !== checksum) throw new Error('checksum mismatch');
+          return bytes;
+        } catch (cause) {
+          const error = new DamagedFileError(path, cause);
+          this.onDamage(error);
+          throw error;
+        }
+      },
+    };
+  }
+}
+
+function readAtOffset(file: FileReader, target: Buffer, position: number): number {
+  return file.read(target, position);
+}

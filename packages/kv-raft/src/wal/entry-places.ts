@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import type { ByteSource, Place } from '../codec/extent.ts';
+
+/** Consecutive entries in one segment. */
+interface Span {
+  readonly source: ByteSource;
+  readonly firstIndex: number;
+  readonly positions: number[];
+}
+
+/** Finds the data of each entry in the WAL's segments. */
+export class EntryPlaces {
+  /** In the order of writing. A span replaces the entries of earlier ones from its first index on. */
+  #spans: Span[] = [];
+
+  add(index: number, source: ByteSource, position: number): void {
+    const last = this.#spans.at(-1);
+    if (last?.source === source && index === last.firstIndex + last.positions.length) last.positions.push(position);
+    else this.#spans.push({ source, firstIndex: index, positions: [position] });
+  }
+
+  of(index: number): Place {
+    const span = this.#spans.findLast(({ firstIndex }) => firstIndex <= index);
+    const position = span?.positions[index - span.firstIndex];
+    assert(span !== undefined && position !== undefined, 'the entry must be in the WAL');
+    return { source: span.source, position };
+  }
+
+  forget(source: ByteSource): void {
+    this.#spans = this.#spans.filter((span) => span.source !== source);
+  }
+}
