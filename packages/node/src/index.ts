@@ -34,11 +34,13 @@ export {
 } from './mounts.ts';
 export { isWithin } from './host-paths.ts';
 export { readNetworkPolicyState, writeNetworkPolicyState, type NetworkPolicyState } from './network-policy-state.ts';
+export { endGuarded, guardScript, guardTemporary, spawnGuarded } from './parent-guard.ts';
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
 export { readOrEmpty } from './read-or-empty.ts';
 export { removeFolder, removeTree } from './remove-tree.ts';
-export { removeRoutes, setRoute } from './routes.ts';
+export { removeRoutes, ROUTE_PROTOCOL, setRoute } from './routes.ts';
 export { readSandboxAddresses, recordSandboxAddress, watchSandboxAddresses } from './sandbox-addresses.ts';
 export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slices.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
-export { findProxy, nativeProxies, type NativeProxyName } from './native-proxies.ts';
+export { findProxy, nativeProxies, type FoundProxy, type NativeProxyName } from './native-proxies.ts';
+export { findProgram, hasProgram, withSystemPath } from './programs.ts';

@@ -97,8 +97,14 @@ function* unmountCommands(list: () => readonly MountEntry[]): Generator<readonly
   );
   if (covered !== undefined)
     throw new Error(`cannot unmount ${covered.path}: the mount on top of it would also be unmounted at its source`);
-  // Without -c, umount(8) accesses the mounted file system, which may be dead.
-  for (const { path } of mounts) yield ['umount', '-c', path];
+  const unmounted = new Set<string>();
+  for (const { path } of mounts) {
+    // In a shared directory that is bound onto itself, such as /run/netns, each mount is listed twice, and both go at once.
+    if (unmounted.has(path) && !list().some((each) => each.path === path)) continue;
+    unmounted.add(path);
+    // Without -c, umount(8) accesses the mounted file system, which may be dead.
+    yield ['umount', '-c', path];
+  }
 }
 
 /** Unmounts everything at and below `path`. The mounted files stay. @throws Error for the first mount that is busy */

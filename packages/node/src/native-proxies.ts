@@ -12,6 +12,8 @@ export interface FoundProxy {
   readonly program: string;
   /** Why a port without TLS accepts only HTTP/1, if so. */
   readonly withoutPlainHttp2: string | undefined;
+  /** Why a client that offers both protocols gets HTTP/1.1, if so. */
+  readonly avoidsHttp2: string | undefined;
 }
 
 /**
@@ -41,6 +43,10 @@ export async function findProxy(name: NativeProxyName, path?: string): Promise<F
       withoutPlainHttp2: isLimited
         ? `nginx ${version} serves HTTP/2 and gRPC only with TLS; 1.25.1 also serves them without`
         : undefined,
+      avoidsHttp2:
+        name === 'haproxy' && !isAtLeast(version, version.startsWith('3.0.') ? '3.0.11' : '3.2.0')
+          ? `haproxy ${version} may present a truncated HTTP/2 response as complete, so it prefers HTTP/1.1; 3.0.11 and 3.2 prefer HTTP/2`
+          : undefined,
     };
   }
   throw new Error(`${path ?? name} was not found; ${remedy}`);

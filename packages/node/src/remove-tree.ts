@@ -62,3 +62,10 @@ export function removeFolder(dir: string): void {
   refuseMounted(dir);
   rmSync(dir, { recursive: true, force: true });
 }
+
+/**
+ * For a shell that outlives Node: deletes `$1`, a temporary path with a random name, unless a mount has that name in it. The second
+ * attempt covers a writer that was being killed during the first.
+ */
+export const REMOVE_TEMPORARY_SCRIPT =
+  'grep -qsF -- "${1##*/}" /proc/self/mountinfo || rm -rf -- "$1" || { sleep 1; rm -rf -- "$1"; }';

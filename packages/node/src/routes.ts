@@ -3,7 +3,8 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
 /** This protocol number is unassigned in rtnetlink.h and in iproute2's rt_protos. */
-const PROTOCOL = ['proto', '110'] as const;
+export const ROUTE_PROTOCOL = '110';
+const PROTOCOL = ['proto', ROUTE_PROTOCOL] as const;
 
 async function ipRoute(cidr: string, ...args: readonly string[]): Promise<string> {
   return (await promisify(execFile)('ip', [cidr.includes(':') ? '-6' : '-4', 'route', ...args, ...PROTOCOL])).stdout;
