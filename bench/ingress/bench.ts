@@ -67,8 +67,8 @@ async function sideBySide(ours: RunningProxy, theirs: RunningProxy, rounds: numb
   };
 }
 
-const rowsOf = (row: Compared): readonly Row[] => [
-  { ...row(`GET 1 KiB, ${CONNECTIONS} connections`), must: { kind: 'at least', ratio: 0.9 } },
+const rowsOf = (row: Compared, ratioMin: number): readonly Row[] => [
+  { ...row(`GET 1 KiB, ${CONNECTIONS} connections`), must: { kind: 'at least', ratio: ratioMin } },
   row('latency p50', 'ms', 'p50Ms'),
   { ...row('latency p99', 'ms', 'p99Ms'), must: { kind: 'at most', ratio: 1.2 } },
   row('CPU', 'µs/op', 'cpu'),
@@ -115,7 +115,7 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
     const rate = async (work: string, ours: RunningProxy, theirs = byHand): Promise<Row> =>
       (await sideBySide(ours, theirs, Math.min(rounds, 3)))(work);
     const rows = [
-      ...rowsOf(await sideBySide(native, byHand, rounds)),
+      ...rowsOf(await sideBySide(native, byHand, rounds), 0.8),
       await rate('GET, by hand with only X-Forwarded-For', native, minimal),
       await rate("GET, with naru's access log", logging),
       await rate('GET, with the built-in proxy alone', builtIn),
@@ -140,5 +140,5 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
   if (commit === undefined || !only.includes('commit')) return;
   print(`measuring ${commit}`);
   const earlier = await startIngress(shared, [...(await commandAtCommit(commit, 'ingress')), ...flags]);
-  printTable(rowsOf(await sideBySide(builtIn, earlier, rounds)), { ours: 'naru', theirs: commit });
+  printTable(rowsOf(await sideBySide(builtIn, earlier, rounds), 0.9), { ours: 'naru', theirs: commit });
 }

@@ -333,6 +333,10 @@ export async function start(options: IngressOptions, environment: Environment): 
         proxy: () => {
           if (!native.isRunning) throw new Error(`${options.nativeProxy?.name} is not running`);
         },
+        'proxy-configuration': () => {
+          if (native.isOutOfDate)
+            throw new Error(`${options.nativeProxy?.name} has not loaded the latest configuration`);
+        },
       }),
       published: () => {
         if (publisher?.hasPublished === false) throw new Error('the Service is not published yet');

@@ -7,6 +7,7 @@ import { Duplex } from 'node:stream';
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { customResourceDefinitions, endpointSlices, secrets } from '@naru/api';
 import { DynamicTls, type KeyPairPem } from '@naru/component';
+import { findProxy } from '@naru/node';
 import {
   opensslAuthority,
   opensslCertificate,
@@ -19,6 +20,7 @@ import t from '@naru/testkit/tap';
 import { gateways, httpRoutes } from '../src/plan/gateway/objects.ts';
 import { apiVersion, definitionOf, gatewayResources, reasons, ruleTo } from './gateway-fixtures.ts';
 import { IngressFixture, nginx, rule } from './ingress-fixture.ts';
+import { underTest } from './proxy-under-test.ts';
 
 const root = opensslAuthority({ name: 'root', type: 'RSA' });
 const intermediate = opensslAuthority({ name: 'intermediate', type: 'P-384' }, root);
@@ -57,6 +59,8 @@ const addresses = { publishAddress: '127.0.0.1', podNetworkAddress: '127.0.0.1' 
 await using fixture = await IngressFixture.start({ ...addresses, ingressClass: 'naru', defaultCertificate });
 const { client, ingress } = fixture;
 const namespace = 'default';
+const found = underTest.nativeProxy && (await findProxy(underTest.nativeProxy.name, underTest.nativeProxy.program));
+const protocol = found?.avoidsHttp2 === undefined ? 'h2' : 'http/1.1';
 
 async function open(servername: string, options: ConnectionOptions = {}): Promise<TLSSocket> {
   const target = { host: '127.0.0.1', port: ingress.httpsPort, servername };
@@ -77,7 +81,7 @@ async function handshake(servername: string, options: ConnectionOptions = {}): P
 
 /** What `handshake` returns for a host with this certificate. */
 const served = ({ cert }: KeyPairPem): string =>
-  ['h2', ...cert.split(/(?=-----BEGIN)/u).map((each) => new X509Certificate(each).subject)].join(' ');
+  [protocol, ...cert.split(/(?=-----BEGIN)/u).map((each) => new X509Certificate(each).subject)].join(' ');
 
 async function applied(): Promise<void> {
   await settle();
@@ -187,7 +191,7 @@ await t.test('a session is resumed, with HTTP/2', async (t) => {
       });
       const [session] = (await once(first.resume(), 'session')) as [Buffer];
       const second = await open(name, { ...options, session });
-      t.same([second.isSessionReused(), second.alpnProtocol], [true, 'h2'], `${name}, ${title}`);
+      t.same([second.isSessionReused(), second.alpnProtocol], [true, protocol], `${name}, ${title}`);
       for (const each of [first, second]) each.destroy();
     }
 });

@@ -1,7 +1,7 @@
 // Reloads, refused configurations and crashes of nginx or HAProxy.
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { Agent, createServer, request, type IncomingMessage, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -16,6 +16,8 @@ import {
   testEnvironment,
 } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { RELAY_SOCKET } from '../../../packages/ingress/src/native/dialect.ts';
+import { certificateOf } from '../../../packages/ingress/src/native/plan.ts';
 import { OLD_GENERATIONS_MAX } from '../../../packages/ingress/src/native/proxy-process.ts';
 import { nginx, rule } from '../../../packages/ingress/test/ingress-fixture.ts';
 import { childrenOf, observedIngress, proxy } from './observed-ingress.ts';
@@ -188,6 +190,73 @@ await t.test('responses outlast reloads and a shutdown, but the number of old wo
   );
   await stopped;
   t.strictSame([dir, `/proc/${pid}`].filter(existsSync), [], 'nothing is left');
+});
+
+await t.test("responses outlast any number of another Service's endpoint changes", async (t) => {
+  await using fixture = await observedIngress();
+  const open: ServerResponse[] = [];
+  const pod = createServer(({ url }, response) => {
+    response.write('first');
+    if (url === '/') open.push(response);
+    else response.end();
+  });
+  await fixture.service('web', [await fixture.listen(pod)]);
+  const [port] = await fixture.service('other');
+  await fixture.apply('web', { rules: [...web().rules, rule('other.test', { '/': 'other' })] });
+  const bodies: Promise<string>[] = [];
+  for (let i = 1; i < OLD_GENERATIONS_MAX + 3; i++) {
+    const ports = [{ name: 'http', port: await fixture.echo('other', i) }];
+    await fixture.client.patch(endpointSlices, `other-${port}`, 'merge', { ports }, { namespace: 'default' });
+    await fixture.reloads();
+    t.match(await fixture.get('other.test'), { seen: { pod: i } });
+    bodies.push(text(await send(fixture.ingress.httpPort, false)).catch(() => 'cut'));
+  }
+  let count = 0;
+  const isNative = async (host: string): Promise<boolean> => {
+    await fixture.get(host, `/${++count}`);
+    return (await fixture.logged(`/${count}`))['proxy'] === proxy.name;
+  };
+  t.ok(await isNative('web.test'), 'the unchanged Service stays native');
+  for (const response of open) response.end(' last');
+  t.strictSame([...new Set(await Promise.all(bodies))], ['first last']);
+  await eventually(async () => await isNative('other.test'));
+});
+
+await t.test('the proxy gets new rules after its files are removed', async (t) => {
+  await using fixture = await observedIngress();
+  await fixture.service('web');
+  await fixture.apply('web', web());
+  await fixture.reloads();
+  await rm((await fixture.master()).dir, { recursive: true, force: true });
+  const denied = nginx({ 'denylist-source-range': '127.0.0.1' });
+  await fixture.apply('root', { rules: [rule('web.test', { 'Exact /': 'web' })] }, denied);
+  t.match(await fixture.get('web.test'), { status: 403 });
+  // The loss is also noticed without a change.
+  const { dir } = await fixture.master();
+  await rm(join(dir, RELAY_SOCKET));
+  await eventually(() => !existsSync(dir));
+  t.match(await fixture.get('web.test'), { status: 403 });
+  t.equal(await fixture.readiness(), 'ok');
+});
+
+await t.test('a proxy that cannot be configured is not ready, and logs why', async (t) => {
+  await using fixture = await observedIngress();
+  await fixture.service('web');
+  await fixture.reloads();
+  const pair = await selfSignedCertificate('web.test', ['web.test']);
+  const obstacle = join((await fixture.master()).dir, certificateOf(pair).file);
+  await mkdir(obstacle);
+  await fixture.secret('web', { 'tls.crt': pair.cert, 'tls.key': pair.key }, 'kubernetes.io/tls');
+  await fixture.apply('web', { ...web(), tls: [{ secretName: 'web' }] });
+  await t.rejects(fixture.reloads(), { code: 'EISDIR' });
+  t.match(await fixture.readiness(), /\[-\]proxy-configuration failed/u);
+  t.match(
+    fixture.logs.find(({ msg }) => msg === 'failed to configure the proxy'),
+    { err: { code: 'EISDIR' } },
+  );
+  await rmdir(obstacle);
+  await eventually(async () => (await fixture.readiness()) === 'ok');
+  t.match(await fixture.get('web.test', '/', { tls: pair.cert }), { status: 200 });
 });
 
 await t.test('a refused certificate affects only its host', async (t) => {

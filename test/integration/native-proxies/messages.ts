@@ -17,7 +17,7 @@ const excepted = {
   },
   haproxy: {
     any: /^request: (?:HTTP\/1.1 without Host|folded|huge header|length and|gzip)|^response: (?:empty reason|no last chunk \(|invalid chunk size \()/u,
-    native: /^request: unknown method|header with NUL|^response: (?:header named by|length and|folded|space before)/u,
+    native: /header with NUL|^response: (?:header named by|length and|folded|space before)/u,
   },
 }[proxy.name];
 

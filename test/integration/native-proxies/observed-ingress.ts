@@ -35,6 +35,9 @@ export async function observedIngress(options: Partial<IngressOptions> = {}) {
         .split('\n')
         .flatMap((line) => (line.startsWith(name) ? [line.slice(name.length)] : []));
     },
+    async readiness(): Promise<string> {
+      return await (await request(`http://127.0.0.1:${healthz.port}/readyz`, { reset: true })).body.text();
+    },
     /** The access log's entry for a URL. */
     logged: async (url: string) => await eventually(() => logs.find((each) => each['url'] === url) ?? false),
     async master(): Promise<{ readonly pid: number; readonly dir: string }> {

@@ -42,10 +42,10 @@ await t.test('the log and the metrics show which hosts are native', async (t) =>
     '{listener="https",host="plain.test",reason=""} 1',
     '{listener="https",host="secure.test",reason=""} 1',
   ]);
-  await fixture.get('plain.test', '/a%20b?c', { from: '127.0.0.9', method: 'POST', body: 'x' });
+  await fixture.get('plain.test', '/a%20b?c', { from: '127.0.0.9' });
   await fixture.get('mixed.test', '/b', { from: '127.0.0.9' });
   const entry = { client: '127.0.0.9', status: 200, ingress: 'default/plain' };
-  t.match(await fixture.logged('/a%20b?c'), { ...entry, host: 'plain.test', method: 'POST', proxy: proxy.name });
+  t.match(await fixture.logged('/a%20b?c'), { ...entry, host: 'plain.test', method: 'GET', proxy: proxy.name });
   t.match(await fixture.logged('/b'), { ...entry, proxy: undefined });
   t.strictSame(await fixture.metric('naru_ingress_requests_total'), ['{ingress="default/plain",status="200"} 2']);
   const headers = {
@@ -241,10 +241,10 @@ await t.test("users' text never becomes configuration syntax", async (t) => {
   await fixture.service('web');
   const { dir } = await fixture.master();
   const { cert, key } = await selfSignedCertificate('any');
-  // The API server of the fixture validates nothing. The marker follows every character that has a meaning in a configuration.
+  // The API server of the fixture validates nothing. The sentinel follows every character that has a meaning in a configuration.
   const syntax = fc
     .constantFrom(...String.raw`" ' ; { } $ # \ % [ ] ( ) , ! * ? ^ é`.split(' '), ' ', '\n', '\r', '\t', '\0')
-    .map((each) => `${each}marker`);
+    .map((each) => `${each}sentinel`);
   const word = fc.constantFrom(
     'web',
     'default',
@@ -293,7 +293,7 @@ await t.test("users' text never becomes configuration syntax", async (t) => {
     await fixture.reloads();
     await run(proxy.program, { nginx: nginxDialect, haproxy }[proxy.name].checkArgs, { cwd: dir });
     for (const file of await readdir(dir, { withFileTypes: true }))
-      if (file.isFile()) assert.doesNotMatch(await readFile(join(dir, file.name), 'utf8'), /marker/u);
+      if (file.isFile()) assert.doesNotMatch(await readFile(join(dir, file.name), 'utf8'), /sentinel/u);
   });
   await fc.assert(property, runs);
   t.strictSame(

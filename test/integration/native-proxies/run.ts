@@ -9,6 +9,7 @@ const files = [
   '../gateway-conformance.test.ts',
   '../ingress-go-client.test.ts',
   'messages.ts',
+  'faults.ts',
   'routes.ts',
   'changes.ts',
 ];

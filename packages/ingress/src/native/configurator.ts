@@ -1,11 +1,15 @@
 /** Brings the running proxy to a plan, with as little as possible: nothing, runtime commands, or a reload. */
+import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from '@naru/component';
 import type { Dialect, Settings } from './dialect.ts';
-import { filterParts, type NativeSite } from './plan.ts';
-import type { ProxyProcess } from './proxy-process.ts';
+import { filterParts, upstreamsOf, type NativeSite } from './plan.ts';
+import { OLD_GENERATIONS_MAX, type ProxyProcess } from './proxy-process.ts';
 
 /** Runtime commands leave disabled servers behind, which a reload removes. */
 const COMMANDS_PER_RELOAD_MAX = 3000;
+
+/** With so many old generations, endpoint changes wait. The rest is reserved for rules, certificates and ports. */
+const ENDPOINT_GENERATIONS_MAX = OLD_GENERATIONS_MAX / 2;
 
 export interface Plan {
   readonly sites: readonly NativeSite[];
@@ -21,6 +25,7 @@ export class Configurator {
   #refused = new Set<string>();
   #generation = 0;
   #commands = 0;
+  #hasOldServers = false;
 
   constructor(dialect: Dialect, process: ProxyProcess, logger: Logger) {
     this.#dialect = dialect;
@@ -30,6 +35,11 @@ export class Configurator {
 
   get generation(): number {
     return this.#generation;
+  }
+
+  /** Whether changed endpoints need a reload, and there is room for one. */
+  get isReloadDue(): boolean {
+    return this.#hasOldServers && this.#process.oldGenerations < ENDPOINT_GENERATIONS_MAX;
   }
 
   /** What the proxy serves; undefined if the last change failed. */
@@ -60,19 +70,30 @@ export class Configurator {
   }
 
   async #change(plan: Plan): Promise<boolean> {
-    const isDynamic = this.#dialect.runtimeApi !== undefined;
-    const ignored = ['pem', 'reason', ...(isDynamic ? ['servers'] : [])];
+    const ignored = ['pem', 'reason', 'servers'];
     const key = JSON.stringify(plan, (name, value: unknown) => (ignored.includes(name) ? undefined : value));
+    if (this.sites !== undefined) await this.#bypassChanged(this.sites, plan.sites);
     // Even a worker that is about to be replaced needs the new endpoints, for its retries.
     const hasServers = this.sites !== undefined && (await this.#updateServers(this.sites, plan.sites));
-    const needsReload = !hasServers || key !== this.#applied?.key;
+    const needsReload = !hasServers || this.isReloadDue || key !== this.#applied?.key;
     if (needsReload) {
       this.#generation++;
       await this.#process.load(this.#render(plan), this.#generation);
       this.#commands = 0;
+      this.#hasOldServers = false;
     }
     this.#applied = { sites: plan.sites, key };
     return needsReload;
+  }
+
+  /** If new endpoints need a reload that must wait, the built-in proxy serves their upstreams until then. */
+  async #bypassChanged(before: readonly NativeSite[], after: readonly NativeSite[]): Promise<void> {
+    const { markerOf } = this.#dialect;
+    if (markerOf === undefined) return;
+    const wanted = new Map(upstreamsOf(after).map(({ name, servers }) => [name, servers]));
+    const changed = upstreamsOf(before).filter(({ name, servers }) => !isDeepStrictEqual(wanted.get(name), servers));
+    this.#hasOldServers ||= changed.length > 0;
+    if (!this.isReloadDue) await this.#process.remove(changed.map(markerOf));
   }
 
   /** @returns false if the change needs a reload */

@@ -1,10 +1,12 @@
 /** What the runner needs to know about nginx or HAProxy. All paths are relative to the proxy's working directory. */
-import type { Certificate, NativeSite, PlanOptions } from './plan.ts';
+import type { Certificate, NativeSite, PlanOptions, Upstream } from './plan.ts';
 
 /** The built-in proxy's socket. */
 export const RELAY_SOCKET = 'relay.sock';
 /** Tells the built-in proxy the IP:PORT at which a request arrived. */
 export const LISTENER_HEADER = 'x-forwarded-listener';
+/** Carries a client's Connection header to the built-in proxy over HTTP/2, which forbids that name. */
+export const CONNECTION_HEADER = 'x-forwarded-connection';
 /** The socket of HAProxy's master process. */
 export const COMMAND_SOCKET = 'commands.sock';
 /**
@@ -17,10 +19,10 @@ export const currentLink = (generation: number): string => `current-${generation
 /** How long replaced workers may finish their requests and WebSockets, as in ingress-nginx. */
 export const OLD_WORKER_TIMEOUT_MS = 240_000;
 
-export const lines = <T>(items: Iterable<T>, line: (item: T) => string): string => Array.from(items, line).join('\n');
-
 export interface Settings {
   readonly servesPlainHttp2: boolean;
+  /** Whether a TLS client that offers both protocols gets HTTP/2. */
+  readonly prefersHttp2: boolean;
   readonly generation: number;
   readonly workers: number;
   /** The account of the workers, if the proxy starts as root. */
@@ -46,6 +48,8 @@ export interface Dialect extends Pick<PlanOptions, 'unsupported'> {
   readonly stderrLineStart?: RegExp;
   /** The configuration's files by name, without the certificates. Pure. */
   render(sites: readonly NativeSite[], settings: Settings): Readonly<Record<string, string>>;
+  /** The file without which an upstream's requests go to the built-in proxy. */
+  readonly markerOf?: (upstream: Upstream) => string;
   readonly runtimeApi?: {
     /** The commands for a change of endpoints. Pure. */
     serverCommands(before: readonly NativeSite[], after: readonly NativeSite[]): readonly string[];

@@ -1,11 +1,10 @@
-/** HAProxy's configuration, and the commands that change its endpoints. Pure. */
+/** HAProxy's configuration, and the commands that change its endpoints. Pure. test/golden/haproxy has an example, and decision 0010 the design. */
 import { droppedHeaders } from '../proxy/headers.ts';
 import * as limits from '../proxy/limits.ts';
 import { BACKEND_FAILED, BACKEND_TIMED_OUT, CONNECT_FAILED, SERVER_NAME } from '../proxy/proxy-error.ts';
 import {
   COMMAND_SOCKET,
   HOLD_SOCKET,
-  lines,
   LISTENER_HEADER,
   OLD_WORKER_TIMEOUT_MS,
   RELAY_SOCKET,
@@ -22,12 +21,15 @@ import {
   type NativeSite,
   type Upstream,
 } from './plan.ts';
+import { lines, section } from './syntax.ts';
 
 /** A line of a certificate list has at most 64 KiB. */
 const EXCLUDED_NAMES_MAX = 250;
+/** Each purge closes half of the unused connections. HAProxy ignores a pod's Keep-Alive header, whose timeout may be one second. */
+const PURGE_DELAY_MS = 100;
 
 /** Matches a header line that leaves its request to the built-in proxy. */
-const unusualLine = String.raw`(?:upgrade|expect|transfer-encoding):|te: (?!trailers\r)|connection: (?!(?i:keep-alive|close)\r)|host: (?!${PLAIN_HOST}\r)`;
+const unusualLine = String.raw`(?:upgrade|expect|transfer-encoding|content-length):|te: (?!trailers\r)|connection: (?!(?i:keep-alive|close)\r)|host: (?!${PLAIN_HOST}\r)`;
 const kept = new Set(['host', 'content-length', 'connection', 'te', 'upgrade', 'expect', 'transfer-encoding']);
 const droppedName = [...droppedHeaders.difference(kept), 'x-forwarded-[^:]*'].join('|').replaceAll('-', '[-_]');
 
@@ -39,7 +41,11 @@ const serversOf = ({ servers, protocol }: Upstream): (readonly [string, string])
   servers.map(({ address, source }) => [
     address.replaceAll(/[[\]]/gu, ''),
     [
-      `${address} pool-max-conn ${limits.IDLE_CONNECTIONS_MAX} pool-purge-delay ${limits.BACKEND_IDLE_TIMEOUT_MS / 2}ms`,
+      address,
+      `pool-max-conn ${limits.IDLE_CONNECTIONS_MAX} pool-purge-delay ${PURGE_DELAY_MS}ms`,
+      // A retry avoids only the last server. So a failed connection marks its server as down, until a check can connect.
+      'observe layer4 error-limit 1 on-error mark-down',
+      'check inter 1d fastinter 1s downinter 1s rise 1 fall 1',
       ...(protocol === 'h2c' ? ['proto h2'] : []),
       ...(source === undefined ? [] : [`source ${source}:0`]),
     ].join(' '),
@@ -53,9 +59,10 @@ const targetOf = ({ name, paths }: NativeHost, site: number): string =>
 function frontend(
   { addresses, hosts, isEncrypted, publicPort }: NativeSite,
   i: number,
-  { accessLog }: Settings,
+  { accessLog, prefersHttp2 }: Settings,
 ): string {
-  const tls = isEncrypted ? ` ssl crt-list ${i}-certificates.list alpn h2,http/1.1` : '';
+  const alpn = prefersHttp2 ? 'h2,http/1.1' : 'http/1.1,h2';
+  const tls = isEncrypted ? ` ssl crt-list ${i}-certificates.list alpn ${alpn}` : '';
   const client = '%[var(sess.client)]';
   const scheme = isEncrypted ? 'https' : 'http';
   const headers = {
@@ -76,25 +83,35 @@ function frontend(
         .slice(-1)
         .map((each) => targetOf(each, i))
         .join();
-  return `frontend site_${i}
-${lines(addresses, (each) => `  bind ${each.host}:${each.port}${each.host === '::' ? ' v4v6' : ''}${tls}`)}
-  tcp-request session set-var(sess.client) src,regsub(^::ffff:,)
-${accessLog ? `  log stdout len 8192 format raw daemon info\n  log-format 'request %ST %Ta %ci %fi:%fp %HM %[var(txn.host)] %HU'\n  http-request set-var(txn.host) req.fhdr(host)` : ''}
-  http-request set-var(txn.to) ${host},map_str(${i}-hosts.map,${otherwise}) if { pathq -m reg '^${PLAIN_TARGET}$' }
-  ${hasWildcards ? `http-request set-var(txn.to) ${host},map_reg(${i}-wildcards.map) if { var(txn.to) -m str * }` : ''}
-  ${hosts.some(({ paths }) => paths.length > 1) ? 'http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } { path,set-var(txn.path) -m found }' : ''}
-  http-request set-var(txn.odd) bool(1) if { req.hdrs -m reg '(?m)^(?:${unusualLine}|(?:${droppedName}):)' }
-  http-request unset-var(txn.to) if { var(txn.odd) -m found } { req.hdrs -m reg '(?m)^(?:${unusualLine})' }
-  http-request del-header '^(?:${droppedName})$' -m reg if { var(txn.odd) -m found }
-  http-request set-uri %[pathq] if !{ url_beg / } { fc_http_major 1 } { path_beg / }
-${lines(Object.entries(headers), ([name, value]) => `  http-request add-header ${name} ${value}`)}
-  # To retry a request that was sent, HAProxy copies it, which costs a quarter of the throughput. Otherwise it closes a persistent
-  # connection as the pod did, and the client retries.
-  http-request disable-l7-retry unless { http_first_req } METH_GET || { var(txn.to),in_table(changing) } METH_GET
-  http-response add-header server ${SERVER_NAME} unless { res.fhdr(server) -m found }
-  use_backend %[var(txn.to)] if { var(txn.to) -m str -f ready.acl }
-  use_backend relay_grpc if { fc_http_major 2 } { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' }
-  default_backend relay`;
+  return section(
+    `frontend site_${i}`,
+    addresses.map((each) => `bind ${each.host}:${each.port}${each.host === '::' ? ' v4v6' : ''}${tls}`),
+    'tcp-request session set-var(sess.client) src,regsub(^::ffff:,)',
+    accessLog && [
+      'log stdout len 8192 format raw daemon info',
+      "log-format 'request %ST %Ta %ci %fi:%fp %HM %[var(txn.host)] %HU'",
+      'http-request set-var(txn.host) req.fhdr(host)',
+    ],
+    '# If a pod closes a connection without a response, HAProxy makes the client repeat the request. So only GET and HEAD get a backend.',
+    `acl plain_target pathq -m reg '^${PLAIN_TARGET}$'`,
+    `http-request set-var(txn.to) ${host},map_str(${i}-hosts.map,${otherwise}) if METH_GET plain_target`,
+    hasWildcards && `http-request set-var(txn.to) ${host},map_reg(${i}-wildcards.map) if { var(txn.to) -m str * }`,
+    hosts.some(({ paths }) => paths.length > 1) &&
+      'http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } { path,set-var(txn.path) -m found }',
+    '# Most requests have no unusual header and none to drop, and are scanned only once.',
+    `http-request set-var(txn.odd) bool(1) if { req.hdrs -m reg '(?m)^(?:${unusualLine}|(?:${droppedName}):)' }`,
+    `http-request unset-var(txn.to) if { var(txn.odd) -m found } { req.hdrs -m reg '(?m)^(?:${unusualLine})' }`,
+    `http-request del-header '^(?:${droppedName})$' -m reg if { var(txn.odd) -m found }`,
+    'http-request set-uri %[pathq] if !{ url_beg / } { fc_http_major 1 } { path_beg / }',
+    Object.entries(headers).map(([name, value]) => `http-request add-header ${name} ${value}`),
+    '# To retry a request that was sent, HAProxy copies it, which costs over a quarter of the throughput.',
+    'http-request disable-l7-retry unless { http_first_req } || { var(txn.to),in_table(changing) }',
+    `http-response add-header server ${SERVER_NAME} unless { res.fhdr(server) -m found }`,
+    '# current.acl is cleared when this configuration is out of date. The relays lead to the built-in proxy.',
+    'use_backend %[var(txn.to)] if { int(1) -f current.acl } { var(txn.to),nbsrv gt 0 }',
+    "use_backend relay_grpc if { fc_http_major 2 } { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' }",
+    'default_backend relay',
+  );
 }
 
 /** The first line is the default. A wildcard must exclude the names that have another certificate, or the key type would decide. */
@@ -115,14 +132,64 @@ function certificateList({ hosts }: NativeSite, { defaultCertificate }: Settings
   return [`${fallback} !*`, ...entries].join('\n');
 }
 
+const globalSection = ({ workers, account, maxConnections, reusePort }: Settings): string =>
+  section(
+    'global',
+    `nbthread ${workers}`,
+    account !== undefined && [`user ${account.user}`, `group ${account.group}`],
+    `maxconn ${maxConnections}`,
+    !reusePort && 'noreuseport',
+    'no strict-limits',
+    `hard-stop-after ${OLD_WORKER_TIMEOUT_MS}ms`,
+    `tune.bufsize ${limits.http2ClientLimits.headerBytesMax + 2048}`,
+    'tune.http.maxhdr 1024',
+    'tune.pattern.cache-size 0',
+  );
+
+const defaults = section(
+  'defaults',
+  'mode http',
+  'balance roundrobin',
+  'http-reuse always',
+  'option abortonclose',
+  'option dontlognull',
+  'option idle-close-on-response',
+  '# With one server, the first retry waits a second, in which its replacement can arrive.',
+  'option redispatch',
+  `retries ${limits.TRIES_MAX - 1}`,
+  `timeout http-request ${limits.HEAD_TIMEOUT_MS}ms`,
+  `timeout http-keep-alive ${limits.CLIENT_IDLE_TIMEOUT_MS}ms`,
+  '# This also ends a gRPC stream whose client is silent.',
+  `timeout client ${limits.TUNNEL_IDLE_TIMEOUT_MS}ms`,
+  `timeout connect ${limits.CONNECT_TIMEOUT_MS}ms`,
+  `timeout check ${limits.CONNECT_TIMEOUT_MS}ms`,
+  `timeout server ${FOREVER_MS}ms`,
+  `timeout tunnel ${FOREVER_MS}ms`,
+  `timeout client-fin ${limits.CLIENT_STALL_TIMEOUT_MS}ms`,
+  [502, 503, 504].map((status) => `errorfile ${status} ${status}.http`),
+);
+
+const relay = (name: string, protocol: 'h1' | 'h2'): string =>
+  section(
+    `backend ${name}`,
+    'http-request set-log-level silent',
+    `http-request add-header ${LISTENER_HEADER} %fi:%fp`,
+    `server relay unix@${RELAY_SOCKET} proto ${protocol}`,
+  );
+
+const backend = (upstream: Upstream): string =>
+  section(
+    `backend ${upstream.name}`,
+    `timeout connect ${upstream.connectTimeoutMs}ms`,
+    `timeout server ${upstream.readTimeoutMs}ms`,
+    'retry-on conn-failure empty-response',
+    `http-response deny if { res.hdrs,length gt ${limits.RESPONSE_HEAD_BYTES_MAX} }`,
+    'http-response del-header upgrade',
+    serversOf(upstream).map((server) => `server ${server.join(' ')}`),
+  );
+
 function render(sites: readonly NativeSite[], settings: Settings): Record<string, string> {
-  const { account, maxConnections } = settings;
-  const files: Record<string, string> = {
-    'ready.acl': lines(
-      upstreamsOf(sites).filter(({ servers }) => servers.length > 0),
-      ({ name }) => name,
-    ),
-  };
+  const files: Record<string, string> = { 'current.acl': '1' };
   const paths: string[] = [];
   for (const [i, site] of sites.entries()) {
     const hosts = site.hosts.map((each) => ({ ...each, id: targetOf(each, i) }));
@@ -138,57 +205,16 @@ function render(sites: readonly NativeSite[], settings: Settings): Record<string
         paths.push(`${id}${path}${isExact ? '?' : ''} ${upstream?.name ?? 'none'}`);
   }
   files['paths.map'] = paths.sort((a, b) => b.indexOf(' ') - a.indexOf(' ')).join('\n');
-  files['haproxy.cfg'] = `global
-  nbthread ${settings.workers}
-  ${account === undefined ? '' : `user ${account.user}\n  group ${account.group}`}
-  maxconn ${maxConnections}
-  ${settings.reusePort ? '' : 'noreuseport'}
-  no strict-limits
-  hard-stop-after ${OLD_WORKER_TIMEOUT_MS}ms
-  tune.bufsize ${limits.RESPONSE_HEAD_BYTES_MAX + 2048}
-  tune.http.maxhdr 1024
-  tune.pattern.cache-size 0
-defaults
-  mode http
-  balance roundrobin
-  http-reuse always
-  option dontlognull
-  option idle-close-on-response
-  # With one server, the first retry waits a second, in which its replacement can arrive.
-  option redispatch
-  retries ${limits.TRIES_MAX - 1}
-  timeout http-request ${limits.HEAD_TIMEOUT_MS}ms
-  timeout http-keep-alive ${limits.CLIENT_IDLE_TIMEOUT_MS}ms
-  # This also ends a gRPC stream whose client is silent.
-  timeout client ${limits.TUNNEL_IDLE_TIMEOUT_MS}ms
-  timeout connect ${limits.CONNECT_TIMEOUT_MS}ms
-  timeout server ${FOREVER_MS}ms
-  timeout tunnel ${FOREVER_MS}ms
-  timeout client-fin ${limits.CLIENT_STALL_TIMEOUT_MS}ms
-  errorfile 502 502.http
-  errorfile 503 503.http
-  errorfile 504 504.http
-frontend hold
-  bind unix@${HOLD_SOCKET} mode 600
-  http-request return status 200
-backend changing
-  stick-table type string len 256 size 10k expire 1m store gpt0
-${lines(sites.entries(), ([i, site]) => frontend(site, i, settings))}
-${lines(
-  ['relay', 'relay_grpc'],
-  (name) => `backend ${name}
-  http-request set-log-level silent
-  http-request add-header ${LISTENER_HEADER} %fi:%fp
-  server relay unix@${RELAY_SOCKET}${name === 'relay' ? '' : ' proto h2'}`,
-)}
-${lines(
-  upstreamsOf(sites),
-  (each) => `backend ${each.name}
-  timeout connect ${each.connectTimeoutMs}ms
-  timeout server ${each.readTimeoutMs}ms
-  retry-on conn-failure empty-response
-${lines(serversOf(each), (server) => `  server ${server.join(' ')}`)}`,
-)}`;
+  files['haproxy.cfg'] = [
+    globalSection(settings),
+    defaults,
+    section('frontend hold', `bind unix@${HOLD_SOCKET} mode 600`, 'http-request return status 200'),
+    ...sites.map((site, i) => frontend(site, i, settings)),
+    section('backend changing', 'stick-table type string len 256 size 10k expire 1m store gpt0'),
+    relay('relay', 'h1'),
+    relay('relay_grpc', 'h2'),
+    ...upstreamsOf(sites).map(backend),
+  ].join('\n\n');
   return {
     ...Object.fromEntries(Object.entries(files).map(([name, text]) => [name, `${text}\n`])),
     '502.http': errorFile('502 Bad Gateway', BACKEND_FAILED),
@@ -202,15 +228,14 @@ function serverCommands(before: readonly NativeSite[], after: readonly NativeSit
   const loaded = new Map(upstreamsOf(before).map((each) => [each.name, each]));
   return upstreamsOf(after).flatMap((upstream) => {
     const [old, wanted] = [new Map(serversOf(loaded.get(upstream.name) ?? upstream)), new Map(serversOf(upstream))];
-    const command = (verb: string, server: string): string => `@1 ${verb} server ${upstream.name}/${server}`;
+    const command = (verb: string, server: string): string => `@1 ${verb} ${upstream.name}/${server}`;
     const changes = [
       ...[...wanted].flatMap(([name, rest]) =>
-        old.has(name) ? [] : [command('add', `${name} ${rest}`), command('enable', name)],
+        old.has(name)
+          ? []
+          : [command('add server', `${name} ${rest}`), command('enable health', name), command('enable server', name)],
       ),
-      ...(Math.sign(old.size) === Math.sign(wanted.size)
-        ? []
-        : [`@1 ${old.size === 0 ? 'add' : 'del'} acl ready.acl ${upstream.name}`]),
-      ...[...old.keys()].flatMap((name) => (wanted.has(name) ? [] : [command('disable', name)])),
+      ...[...old.keys()].flatMap((name) => (wanted.has(name) ? [] : [command('disable server', name)])),
     ];
     return changes.length === 0 ? [] : [`@1 set table changing key ${upstream.name} data.gpt0 1`, ...changes];
   });
@@ -240,7 +265,7 @@ export const haproxy: Dialect = {
   runtimeApi: {
     serverCommands,
     success: /^(?:New server registered|Already exists a server|$)/u,
-    bypass: '@1 clear acl ready.acl',
+    bypass: '@1 clear acl current.acl',
     ping: 'show version',
     requests: { command: (pid) => `@!${pid} show sess`, found: / fe=site_/u },
   },

@@ -3,13 +3,13 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { backoffMs, systemClock, type Cancel, type HostPort } from '@naru/component';
-import { findProxy, type NativeProxyName } from '@naru/node';
+import { findProxy, type FoundProxy, type NativeProxyName } from '@naru/node';
 import { Counter, Gauge, type Registry } from 'prom-client';
 import type { IngressProxy } from '../proxy/ingress-proxy.ts';
 import { HANDOVER_MS, openListener, type Listener, type ListenerOptions } from '../proxy/listener.ts';
 import { trustForwarding, unmapped, type ClientRequest } from '../proxy/request-target.ts';
 import { Configurator } from './configurator.ts';
-import { LISTENER_HEADER, RELAY_SOCKET, type Dialect, type Settings } from './dialect.ts';
+import { CONNECTION_HEADER, LISTENER_HEADER, RELAY_SOCKET, type Dialect, type Settings } from './dialect.ts';
 import { haproxy } from './haproxy.ts';
 import { nginx } from './nginx.ts';
 import { certificateOf, planSite, routeAt, type PlanOptions, type Site } from './plan.ts';
@@ -19,6 +19,7 @@ const dialects: Readonly<Record<NativeProxyName, Dialect>> = { nginx, haproxy };
 /** The pause after a reload, in which further changes are collected. */
 const RELOAD_PAUSE_MS = 250;
 const TOUCH_INTERVAL_MS = 3_600_000;
+const INSPECTION_INTERVAL_MS = 1000;
 /** A free port may be taken before the proxy binds it. */
 const FREE_PORT_TRIES = 3;
 
@@ -62,6 +63,7 @@ async function probe({ host, port }: HostPort, isShared: boolean): Promise<HostP
 export class NativeProxy implements AsyncDisposable {
   readonly servesPlainHttp2: boolean;
   readonly #options: NativeProxyOptions;
+  readonly #found: FoundProxy;
   readonly #dialect: Dialect;
   readonly #process: ProxyProcess;
   readonly #configurator: Configurator;
@@ -71,16 +73,17 @@ export class NativeProxy implements AsyncDisposable {
   /** The end of the queue of synchronizations. */
   #last: Promise<unknown> = Promise.resolve();
   #cancelTimer: Cancel | undefined;
-  #cancelTouch: Cancel | undefined;
+  readonly #repeating = new Map<unknown, Cancel>();
   #isBusy = false;
   #isStale = false;
   #failures = 0;
   #stopped: Promise<void> | undefined;
 
-  private constructor(options: NativeProxyOptions, servesPlainHttp2: boolean, process: ProxyProcess) {
+  private constructor(options: NativeProxyOptions, found: FoundProxy, process: ProxyProcess) {
     this.#options = options;
     this.#dialect = dialects[options.name];
-    this.servesPlainHttp2 = servesPlainHttp2;
+    this.servesPlainHttp2 = found.withoutPlainHttp2 === undefined;
+    this.#found = found;
     this.#process = process;
     const configurator = (this.#configurator = new Configurator(this.#dialect, process, options.logger));
     const registers = [options.registry];
@@ -103,15 +106,15 @@ export class NativeProxy implements AsyncDisposable {
 
   /** The proxy starts with the first listener. @throws Error if the program is missing or too old */
   static async create(given: NativeProxyOptions): Promise<NativeProxy> {
-    const { name, defaultCertificate, clock } = given;
+    const { name } = given;
     const logger = given.logger.child({ proxy: name });
-    const { program, withoutPlainHttp2 } = await findProxy(name, given.program);
-    if (withoutPlainHttp2 !== undefined) logger.info(withoutPlainHttp2);
+    const found = await findProxy(name, given.program);
+    for (const limit of [found.withoutPlainHttp2, found.avoidsHttp2]) if (limit !== undefined) logger.info(limit);
     const maxConnections = await possibleConnections(given.maxConnections);
     await using cleanup = new AsyncDisposableStack();
     const process = await ProxyProcess.create({
       dialect: dialects[name],
-      program,
+      program: found.program,
       onRequest: (fields) => self.#record(fields),
       onExit(how) {
         if (self.#stopped === undefined) logger.error(`${name} ${how}; restarting it`);
@@ -119,34 +122,21 @@ export class NativeProxy implements AsyncDisposable {
       },
       logger,
     });
-    const self: NativeProxy = cleanup.use(
-      new NativeProxy({ ...given, logger, maxConnections }, withoutPlainHttp2 === undefined, process),
-    );
-    const proxyOf = (request: ClientRequest): IngressProxy | undefined => {
-      const frontend = self.#frontendAt(String(request.headers[LISTENER_HEADER]));
-      if (frontend !== undefined)
-        trustForwarding(request, { port: frontend.port, isEncrypted: frontend.site.isEncrypted });
-      return frontend?.proxy;
-    };
-    const proxy: ListenerOptions['proxy'] = {
-      request: (request, response) => (proxyOf(request)?.request ?? (() => void response.destroy()))(request, response),
-      upgrade: (request, socket, head) =>
-        (proxyOf(request)?.upgrade ?? (() => void socket.destroy()))(request, socket, head),
-    };
-    self.#relay = await openListener({
-      address: join(process.dir, RELAY_SOCKET),
-      proxy,
-      defaultCertificate,
-      clock,
-      logger,
-    });
-    self.#keepFiles();
+    const self: NativeProxy = cleanup.use(new NativeProxy({ ...given, logger, maxConnections }, found, process));
+    await self.#openRelay();
+    self.#repeat(TOUCH_INTERVAL_MS, async () => await process.touch());
+    self.#repeat(INSPECTION_INTERVAL_MS, async () => await self.#inspect());
     cleanup.move();
     return self;
   }
 
   get isRunning(): boolean {
     return this.#process.isRunning;
+  }
+
+  /** Whether the last attempt to configure the proxy has failed. */
+  get isOutOfDate(): boolean {
+    return this.#failures > 0;
   }
 
   /** Like `openListener`. `proxy` gets the requests that pass through. */
@@ -199,7 +189,7 @@ export class NativeProxy implements AsyncDisposable {
 
   async #stop(handOverMs: number): Promise<void> {
     this.#cancelTimer?.();
-    this.#cancelTouch?.();
+    for (const cancel of this.#repeating.values()) cancel();
     await (this.#stopped ??= this.#last.then(async () => {
       await this.#process.drain(handOverMs / 4);
       await this.#process.exited(handOverMs);
@@ -222,6 +212,7 @@ export class NativeProxy implements AsyncDisposable {
     this.#cancelTimer?.();
     [this.#isStale, this.#isBusy] = [false, true];
     try {
+      await this.#restoreFiles();
       const startedAt = systemClock.monotonic();
       const options = { ...this.#options, unsupported: this.#dialect.unsupported };
       const sites = [...Map.groupBy(this.#frontends, ({ site }) => site)].map(([site, frontends]) =>
@@ -240,6 +231,7 @@ export class NativeProxy implements AsyncDisposable {
         accessLog,
         account,
         servesPlainHttp2: this.servesPlainHttp2,
+        prefersHttp2: this.#found.avoidsHttp2 === undefined,
         defaultCertificate: certificateOf(defaultCertificate.current),
       };
       const hasReloaded = sites.length > 0 && (await this.#configurator.apply({ sites, settings }));
@@ -254,10 +246,47 @@ export class NativeProxy implements AsyncDisposable {
     }
   }
 
-  #keepFiles(): void {
-    this.#cancelTouch = systemClock.after(TOUCH_INTERVAL_MS, () => {
-      this.#process.touch().catch(() => undefined);
-      this.#keepFiles();
+  #repeat(intervalMs: number, task: () => Promise<void>): void {
+    const run = (): void => {
+      task().catch(() => undefined);
+      this.#repeat(intervalMs, task);
+    };
+    this.#repeating.set(task, systemClock.after(intervalMs, run));
+  }
+
+  async #inspect(): Promise<void> {
+    if (this.#configurator.isReloadDue || !(await this.#process.hasItsFiles())) this.changed();
+  }
+
+  /** A proxy that has lost its working directory or its sockets cannot reload, and would keep its old rules. */
+  async #restoreFiles(): Promise<void> {
+    if (await this.#process.hasItsFiles()) return;
+    this.#options.logger.warn({ dir: this.#process.dir }, "the proxy's files were removed; restarting it");
+    await this.#process.reset();
+    await this.#relay?.[Symbol.asyncDispose]();
+    await this.#openRelay();
+  }
+
+  async #openRelay(): Promise<void> {
+    const { defaultCertificate, clock, logger } = this.#options;
+    const proxyOf = (request: ClientRequest): IngressProxy | undefined => {
+      const frontend = this.#frontendAt(String(request.headers[LISTENER_HEADER]));
+      if (frontend !== undefined)
+        trustForwarding(request, { port: frontend.port, isEncrypted: frontend.site.isEncrypted });
+      if (request.httpVersionMajor === 2) request.headers.connection = request.headers[CONNECTION_HEADER]?.toString();
+      return frontend?.proxy;
+    };
+    const proxy: ListenerOptions['proxy'] = {
+      request: (request, response) => (proxyOf(request)?.request ?? (() => void response.destroy()))(request, response),
+      upgrade: (request, socket, head) =>
+        (proxyOf(request)?.upgrade ?? (() => void socket.destroy()))(request, socket, head),
+    };
+    this.#relay = await openListener({
+      address: join(this.#process.dir, RELAY_SOCKET),
+      proxy,
+      defaultCertificate,
+      clock,
+      logger,
     });
   }
 

@@ -1,24 +1,28 @@
 /** Runs nginx or HAProxy in a private directory. */
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, type ChildProcess } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
-import { chmod, chown, lutimes, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmodSync, writeFileSync } from 'node:fs';
+import { chmod, chown, lutimes, mkdir, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { messageOf, systemClock, type Logger } from '@naru/component';
+import { endGuarded, guardTemporary, removeTree, spawnGuarded } from '@naru/node';
 import { CONNECTIONS_MAX, DRAIN_TIMEOUT_MS } from '../proxy/limits.ts';
-import { COMMAND_SOCKET, currentLink, HOLD_SOCKET, type Dialect, type Settings } from './dialect.ts';
+import { COMMAND_SOCKET, currentLink, HOLD_SOCKET, RELAY_SOCKET, type Dialect, type Settings } from './dialect.ts';
 import { lineSplitter } from './log-lines.ts';
 
 const run = promisify(execFile);
 const LOAD_TIMEOUT_MS = 60_000;
+/**
+ * The milliseconds before a reload in which busy connections end with a response. They are counted in ticks, because those responses
+ * need this process's event loop.
+ */
+const RETIREMENT_TICKS = 25;
 /** The replaced configurations whose workers may still run. */
 export const OLD_GENERATIONS_MAX = 16;
-/** Once its input closes, however this process ends, it kills the last process group that it has read and removes the directory. */
-const WATCHDOG =
-  'while read -r line; do group=$line; done; [ -z "$group" ] || kill -s KILL -- "-$group"; cd "$0" || exit; rmdir temporary; rm -f ./*; rmdir "$0"';
 
 type Files = Readonly<Record<string, string>>;
 
@@ -52,6 +56,18 @@ async function shareWithNobody(dir: string): Promise<Settings['account']> {
   }
 }
 
+interface Directory {
+  readonly path: string;
+  readonly guard: Disposable;
+  readonly account: Settings['account'];
+}
+
+async function createDirectory(): Promise<Directory> {
+  await mkdir(tmpdir(), { recursive: true });
+  const path = await mkdtemp(resolve(tmpdir(), 'naru-ingress-'));
+  return { path, guard: guardTemporary(path), account: await shareWithNobody(path) };
+}
+
 /** Both proxies allocate their connections in advance, and need two file descriptors for each. 0 asks for as many as possible. */
 export async function possibleConnections(wanted: number): Promise<number> {
   const descriptors = Number((await run('/bin/sh', ['-c', 'ulimit -n'])).stdout) || Infinity;
@@ -59,32 +75,38 @@ export async function possibleConnections(wanted: number): Promise<number> {
 }
 
 export class ProxyProcess implements AsyncDisposable {
-  readonly dir: string;
-  readonly account: Settings['account'];
   readonly #options: ProxyProcessOptions;
-  readonly #watchdog: ChildProcess;
-  readonly #watchdogExited: Promise<unknown>;
+  #directory: Directory;
   readonly #events = new EventEmitter<{ started: []; reloaded: []; error: [Error] }>().on('error', () => undefined);
   /** By pid, oldest first. */
   readonly #workers = new Map<number, { readonly generation: number; readonly startedAt: number }>();
   #master: ChildProcess | undefined;
   #generation = 0;
+  #isRetired = true;
   readonly #written = new Map<string, string>();
   #loaded: Files = {};
   #problems: string[] = [];
 
-  private constructor(options: ProxyProcessOptions, dir: string, account: Settings['account']) {
+  private constructor(options: ProxyProcessOptions, directory: Directory) {
     this.#options = options;
-    this.dir = dir;
-    this.account = account;
-    this.#watchdog = spawn('/bin/sh', ['-c', WATCHDOG, dir], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
-    this.#watchdog.stdin?.on('error', () => undefined);
-    this.#watchdogExited = once(this.#watchdog, 'exit').catch(() => undefined);
+    this.#directory = directory;
   }
 
   static async create(options: ProxyProcessOptions): Promise<ProxyProcess> {
-    const dir = await mkdtemp(resolve(tmpdir(), 'naru-ingress-'));
-    return new ProxyProcess(options, dir, await shareWithNobody(dir));
+    return new ProxyProcess(options, await createDirectory());
+  }
+
+  get dir(): string {
+    return this.#directory.path;
+  }
+
+  get account(): Settings['account'] {
+    return this.#directory.account;
+  }
+
+  /** The number of replaced configurations whose workers still run. */
+  get oldGenerations(): number {
+    return new Set([this.#generation, ...this.#workers.values().map(({ generation }) => generation)]).size - 1;
   }
 
   get isRunning(): boolean {
@@ -94,10 +116,12 @@ export class ProxyProcess implements AsyncDisposable {
   /** Starts the proxy, or reloads it. @throws Error if it refuses the files; it then keeps its last configuration */
   async load(files: Files, generation: number): Promise<void> {
     await this.#retireGeneration();
+    for (let i = 0; i < RETIREMENT_TICKS && this.isRunning; i++) await systemClock.sleep(1);
     await this.#makeRoom();
-    await this.#write(files);
+    this.#write(files);
     await symlink('.', join(this.dir, currentLink(generation)));
     this.#generation = generation;
+    this.#isRetired = false;
     this.#problems = [];
     const done = once(this.#events, this.isRunning ? 'reloaded' : 'started', {
       signal: AbortSignal.timeout(LOAD_TIMEOUT_MS),
@@ -111,15 +135,45 @@ export class ProxyProcess implements AsyncDisposable {
     }
     // The workers that were just replaced may still read their certificates.
     const needed = { ...this.#loaded, ...files };
-    for (const name of this.#written.keys())
-      if (!(name in needed) && this.#written.delete(name)) await rm(join(this.dir, name), { force: true });
+    await this.remove([...this.#written.keys()].filter((name) => !(name in needed)));
     this.#loaded = files;
+  }
+
+  async remove(names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      await rm(join(this.dir, name), { force: true });
+      this.#written.delete(name);
+    }
+  }
+
+  /** False if something else has removed a file. The result is unreliable during `load`. */
+  async hasItsFiles(): Promise<boolean> {
+    const present = new Set(
+      await readdir(this.dir).catch((error: NodeJS.ErrnoException) => {
+        if (error.code === 'ENOENT') return [];
+        throw error;
+      }),
+    );
+    return [
+      RELAY_SOCKET,
+      ...this.#written.keys(),
+      ...(this.#isRetired ? [] : [currentLink(this.#generation)]),
+      ...(this.isRunning && this.#options.dialect.runtimeApi !== undefined ? [COMMAND_SOCKET] : []),
+    ].every((name) => present.has(name));
+  }
+
+  /** Stops the proxy. The next `load` starts it in a new directory, because another user may have taken the old name. */
+  async reset(): Promise<void> {
+    await this[Symbol.asyncDispose]();
+    this.#written.clear();
+    this.#directory = await createDirectory();
+    this.#isRetired = true;
   }
 
   /** Runs the proxy's own configuration check. @returns its complaint, if any */
   async check(files: Files): Promise<string | undefined> {
     const { program, dialect } = this.#options;
-    await this.#write(files);
+    this.#write(files);
     return await run(program, dialect.checkArgs, { cwd: this.dir, timeout: LOAD_TIMEOUT_MS }).then(
       () => undefined,
       messageOf,
@@ -174,13 +228,16 @@ export class ProxyProcess implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#master?.kill('SIGTERM');
     await this.exited(1000);
-    this.#watchdog.stdin?.end();
-    await this.#watchdogExited;
+    if (this.#master !== undefined) endGuarded(this.#master);
+    await this.exited(1000);
+    await removeTree(this.dir);
+    this.#directory.guard[Symbol.dispose]();
   }
 
   /** Makes the current workers leave all further requests to the built-in proxy, which always has the latest routes. */
   async #retireGeneration(): Promise<void> {
     const { bypass } = this.#options.dialect.runtimeApi ?? {};
+    this.#isRetired = true;
     await rm(join(this.dir, currentLink(this.#generation)), { force: true });
     if (bypass !== undefined) await this.command(bypass).catch(() => undefined);
   }
@@ -205,38 +262,32 @@ export class ProxyProcess implements AsyncDisposable {
       await systemClock.sleep(5, { signal: timeout });
   }
 
-  async #write(files: Files): Promise<void> {
-    // nginx's workers open empty files and certificates. The name of a certificate is secret, because it is a hash of the key.
+  /** Synchronous, because the built-in proxy has all requests meanwhile, and each file would wait for its busy event loop. */
+  #write(files: Files): void {
+    // nginx's workers open certificates. The name of a certificate is secret, because it is a hash of the key.
     for (const [name, content] of Object.entries(files)) {
       if (this.#written.get(name) === content) continue;
       this.#written.delete(name);
-      await writeFile(join(this.dir, name), content, { mode: 0o600 });
-      if (content === '' || name.endsWith('.pem')) await chmod(join(this.dir, name), 0o644);
+      writeFileSync(join(this.dir, name), content, { mode: 0o600 });
+      if (name.endsWith('.pem')) chmodSync(join(this.dir, name), 0o644);
       this.#written.set(name, content);
     }
   }
 
   #start(): void {
     const { program, dialect, onExit } = this.#options;
-    const master = spawn(program, dialect.runArgs, {
-      cwd: this.dir,
-      detached: true,
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
-    const { pid } = master;
+    const master = spawnGuarded([program, ...dialect.runArgs], { cwd: this.dir, ending: 'kill-group' });
     this.#master = master;
-    this.#watchdog.stdin?.write(`${pid ?? ''}\n`);
     for (const output of [master.stdout, master.stderr]) {
       const split = lineSplitter(output === master.stderr ? dialect.stderrLineStart : undefined);
-      output.setEncoding('utf8').on('data', (chunk: string) => {
+      output?.setEncoding('utf8').on('data', (chunk: string) => {
         for (const line of split(chunk)) this.#onLine(line);
       });
     }
     master.on('error', ({ message }) => this.#problems.push(message));
     // Workers outlive a master that was killed.
-    master.once('exit', () => pid !== undefined && signal(-pid, 'SIGKILL'));
+    master.once('exit', () => endGuarded(master));
     master.once('close', (code, name) => {
-      this.#watchdog.stdin?.write('\n');
       this.#master = undefined;
       this.#workers.clear();
       const how = `exited with ${name ?? `status ${code}`}`;

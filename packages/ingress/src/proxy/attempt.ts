@@ -17,7 +17,7 @@ import {
 import { endToEndFields, forwardedResponseHeaders, toRecord } from './headers.ts';
 import { CLIENT_STALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, EARLY_HINTS_MAX, TUNNEL_IDLE_TIMEOUT_MS } from './limits.ts';
 import { BACKEND_FAILED, BACKEND_TIMED_OUT, CONNECT_FAILED, ProxyError, type ClientResponse } from './proxy-error.ts';
-import { isGrpc, type ClientRequest } from './request-target.ts';
+import { isGrpc, isRelayed, type ClientRequest } from './request-target.ts';
 import type { StallTimer } from './stall-timer.ts';
 import { tunnel, wasOffered } from './upgrade.ts';
 
@@ -225,9 +225,10 @@ export class Attempt implements ResponseHandler {
     this.#progress();
   }
 
-  /** Only HTTP/2 clients get Early Hints, because many HTTP/1.1 clients take them for the final response. */
+  /** Only HTTP/2 clients get Early Hints, because many HTTP/1.1 clients take them for the final response. So does nginx in HTTP/2. */
   #onInformational({ status, headers }: ResponseHead): void {
-    const { response } = this.#options;
+    const { request, response } = this.#options;
+    if (isRelayed(request)) return;
     if (status === 103 && response instanceof Http2Response && this.#earlyHints++ < EARLY_HINTS_MAX)
       response.writeInformational(status, endToEndFields(headers));
   }

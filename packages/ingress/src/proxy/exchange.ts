@@ -118,10 +118,14 @@ export class Exchange {
   }
 
   #abortAfterFlush(): void {
-    const { response } = this.#options;
-    if (response.writableEnded || this.#options.request.method === 'HEAD') return this.abort();
+    const { request, response } = this.#options;
+    if (response.writableEnded || request.method === 'HEAD') return this.abort();
     this.#isAborted = true;
-    (response as ServerResponse).write(noBytes, () => this.abort());
+    (response as ServerResponse).write(noBytes, () => {
+      // Closing during an upload resets the connection. The client may then miss the response's head, and repeat the request.
+      if (request.httpVersion === '1.1' && !request.complete) request.socket.end();
+      else this.abort();
+    });
   }
 
   #onStall(): void {

@@ -220,7 +220,7 @@ class Http1Connection implements BackendConnection, BackendStream {
  * A backend may respond and close before it has read the request body. Node destroys a socket when a write fails, which would
  * lose that response. This leaves it to the next read to report the closed connection. Returns a function that undoes it.
  */
-function ignoreWriteErrors(socket: Socket): () => void {
+export function ignoreWriteErrors(socket: Socket): () => void {
   const write = socket._write.bind(socket);
   const writev = socket._writev?.bind(socket);
   socket._write = (chunk, encoding, done) => write(chunk, encoding, () => done());
