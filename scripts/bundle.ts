@@ -12,15 +12,16 @@ import { sbomOf } from './sbom.ts';
 const root = join(import.meta.dirname, '..');
 const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
 
-/** Emits the declarations of `naru` and `@naru/testing`. An installed package has no workspaces, so they are linked by relative paths. */
+/** Emits the declarations of `naru` and the testing library. An installed package has no workspaces, so they are linked by relative paths. */
 async function makeTypes(): Promise<void> {
   const types = join(root, 'dist', 'types');
   await rm(types, { recursive: true, force: true });
   execFileSync(process.execPath, [tsc, '-p', join(root, 'scripts', 'tsconfig.types.json')], { stdio: 'inherit' });
-  for (const name of globSync('naru/**/*.d.ts', { cwd: types })) {
+  for (const name of globSync('**/*.d.ts', { cwd: types })) {
     const file = join(types, name);
-    const testing = relative(dirname(file), join(types, 'testing', 'src', 'index.ts')).replaceAll(sep, '/');
-    await writeFile(file, (await readFile(file, 'utf8')).replaceAll("'@naru/testing'", `'${testing}'`));
+    const link = (_: string, target: string): string =>
+      `'${relative(dirname(file), join(types, target, 'src', 'index.ts')).replaceAll(sep, '/')}'`;
+    await writeFile(file, (await readFile(file, 'utf8')).replaceAll(/'@naru\/(testing(?:-core)?)'/gu, link));
   }
   // Like the code, the declarations are CommonJS, which both kinds of module can import.
   await writeFile(join(types, 'package.json'), '{ "type": "commonjs" }\n');

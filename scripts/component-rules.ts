@@ -11,7 +11,7 @@ const entryFiles: Readonly<Record<string, string>> = {
 };
 
 /** The bundler, the CLI, the testing library and the testkit are not components. A `deprecated.ts` adapts released entry points, which have no environment. */
-const exempt = /^(?:bundler|naru|testing|testkit)\/|^component\/process\/|\/deprecated\.ts$/u;
+const exempt = /^(?:bundler|naru|testing|testing-core|explorer|testkit)\/|^component\/process\/|\/deprecated\.ts$/u;
 
 const processState = /(?<![.\w])process\.(?:argv|env|exit|on|once)\b/u;
 

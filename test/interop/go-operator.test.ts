@@ -100,8 +100,7 @@ await t.test('client-go handles the errors and lost responses that the fault pro
   );
 });
 
-// A report does not count its trials by type, so each type is explored by itself.
-for (const type of [
+const faultTypes = [
   'refuse',
   'lose-response',
   'restart',
@@ -110,7 +109,10 @@ for (const type of [
   'lag-watch',
   'expire-watch',
   'stale-list',
-] as const)
+] as const;
+
+// A report does not count its trials by type, so each type is explored by itself.
+for (const type of faultTypes)
   await t.test(`the operator passes every fault of type ${type}`, { skip }, async (t) => {
     const { options, log } = operatorOf(type);
     const report = await explore({ ...options, faults: [type] });
@@ -127,24 +129,38 @@ for (const type of [
 
 await t.test('the operator passes with streaming lists', { skip }, async (t) => {
   const { options, log } = operatorOf('streaming', { env: { KUBE_FEATURE_WatchListClient: 'true' } });
-  passes(t, await explore({ ...options, budget: { trials: 15 } }));
+  passes(
+    t,
+    await explore({ ...options, faults: faultTypes.filter((each) => each !== 'stale-list'), budget: { trials: 15 } }),
+  );
   const logged = await log();
   t.ok(logged.includes('sendInitialEvents=true'), 'the operator requests a streaming list');
   t.notOk(logged.includes('limit=500'), 'the operator never falls back to a list');
+  passes(t, await explore({ ...options, faults: ['stale-list'], budget: { trials: 5 } }));
 });
 
-await t.test('a wrong delete from a stale cache is found and replayed', { skip }, async (t) => {
-  const { options } = operatorOf('bug', { flags: ['--trust-cache'] });
-  const { ok, failures, summary } = await explore({ ...options, faults: ['stale-list'], budget: { failures: 1 } });
-  t.equal(ok, false);
-  const [failure = assert.fail(summary)] = failures;
-  const { fault, differences, requests, replay } = failure;
-  t.match(fault, /^restarted after step 4, and first listed the state from before /u);
-  t.strictSame(differences, ['Secret/default.one in ferry-system was created after the restart instead of in step 4']);
-  t.match(
-    requests.join('\n'),
-    /^list \w+: 200 {3}<- the fault$.*^delete Secret\/default\.one: 200 {3}<- the damage$/msu,
-    'the report shows the stale list, and then the wrong delete',
+for (const streams of ['false', 'true'])
+  await t.test(
+    `a wrong delete from a stale cache is found and replayed, WatchListClient=${streams}`,
+    { skip },
+    async (t) => {
+      const { options } = operatorOf('bug', {
+        flags: ['--trust-cache'],
+        env: { KUBE_FEATURE_WatchListClient: streams },
+      });
+      const { ok, failures, summary } = await explore({ ...options, faults: ['stale-list'], budget: { failures: 1 } });
+      t.equal(ok, false);
+      const [failure = assert.fail(summary)] = failures;
+      const { fault, differences, requests, replay } = failure;
+      t.match(fault, /^restarted after step 4, and first listed the state from before /u);
+      t.strictSame(differences, [
+        'Secret/default.one in ferry-system was created after the restart instead of in step 4',
+      ]);
+      t.match(
+        requests.join('\n'),
+        /^list \w+: 200 {3}<- the fault$.*^delete Secret\/default\.one: 200 {3}<- the damage$/msu,
+        'the report shows the stale list, and then the wrong delete',
+      );
+      t.match(await explore({ ...options, replay }), { trials: 1, failures: [{ fault, differences }] });
+    },
   );
-  t.match(await explore({ ...options, replay }), { trials: 1, failures: [{ fault, differences }] });
-});

@@ -52,6 +52,8 @@ const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('naru', join('library', 'run-worker-bundle.ts')), out: 'internal/run-worker-bundle' },
   // Not in `internal`, because installation.ts expects its bundle to be directly in `dist`.
   { ...sourceOf('naru', join('library', 'guard.ts')), out: 'cluster-guard' },
+  // Lets the bootstrap check the bundles without loading Node's TypeScript support.
+  { ...sourceOf('bundler', 'index.ts'), out: 'internal/bundler' },
   // Internal because pods run it, not users.
   { ...sourceOf('kubelet', join('hello', 'main.ts')), out: 'internal/hello' },
   { ...sourceOf('kubelet', join('volume', 'calls', 'main.ts')), out: 'internal/volume-helper' },

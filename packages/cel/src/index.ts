@@ -10,5 +10,6 @@ export * from './device-selector.ts';
 export { withoutMessages } from './message-literals.ts';
 export { schemaRuleErrors } from './schema-rule-errors.ts';
 export { compileSchemaRules, type CompiledFields } from './schema-rules.ts';
+export { Semver } from './semver-functions.ts';
 export { keyType, scalarType, schemaType, textOf, type SizedType } from './sized-type.ts';
 export { checkTypes } from './type-issue.ts';

@@ -1,4 +1,3 @@
-export type * from './cluster.ts';
-export { ClusterError, type ApiStatus } from './cluster-error.ts';
-export type * from './operators.ts';
+export type * from '@naru/testing-core';
+export { ClusterError } from '@naru/testing-core';
 export { startCluster } from './start-cluster.ts';

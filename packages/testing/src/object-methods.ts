@@ -1,8 +1,8 @@
 /** The methods of a cluster that read and write objects. They turn their arguments into values that can be sent to the worker. */
-import type { Cluster, Manifests, ObjectReference, WaitOptions } from './cluster.ts';
-import { callable, checkValue } from './option-rules.ts';
-import type { WorkerConnection } from './worker-connection.ts';
-import type { ManifestSource } from './worker/manifests.ts';
+import type { Cluster, Manifests, ObjectReference, WaitOptions } from '@naru/testing-core';
+import { callable, checkValue } from '@naru/testing-core/calls';
+import type { ManifestSource } from '@naru/testing-core/worker';
+import type { ClusterConnection } from './worker/calls.ts';
 
 function sourcesOf(manifests: Manifests): ManifestSource[] {
   if (Array.isArray(manifests)) return manifests.flatMap(sourcesOf);
@@ -26,7 +26,7 @@ export function cloneableReference(reference: ObjectReference): ObjectReference 
 }
 
 export function objectMethods(
-  connection: WorkerConnection,
+  connection: ClusterConnection,
 ): Pick<Cluster, 'apply' | 'get' | 'list' | 'delete' | 'waitFor' | 'waitForDeletion'> {
   return {
     apply: async (manifests, options = {}) => (await connection.call('apply', sourcesOf(manifests), options)) as never,

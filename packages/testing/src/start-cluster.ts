@@ -1,31 +1,32 @@
-import { ClusterError } from './cluster-error.ts';
-import type { Cluster, NodeGroup, Snapshot, StartClusterOptions } from './cluster.ts';
-import { explore, type ConnectedCluster } from './explore/explore.ts';
-import { KubeconfigFile } from './kubeconfig-file.ts';
-import { cloneableReference, objectMethods } from './object-methods.ts';
+import { explore, runOperator, type ConnectedCluster } from '@naru/explorer';
+import {
+  ClusterError,
+  type Cluster,
+  type NodeGroup,
+  type Snapshot,
+  type StartClusterOptions,
+} from '@naru/testing-core';
 import {
   arrayOf,
   boolean,
   checkOptions,
   checkValue,
   integer,
+  KubeconfigFile,
   oneOf,
   record,
   text,
   texts,
-  type Rule,
-} from './option-rules.ts';
-import { runOperator } from './run-operator.ts';
+  textsByName,
+  WorkerConnection,
+} from '@naru/testing-core/calls';
+import { cloneableReference, objectMethods } from './object-methods.ts';
 import { timeMethods } from './time-methods.ts';
-import { WorkerConnection } from './worker-connection.ts';
+import type { calls, ClusterConnection } from './worker/calls.ts';
 
 /** The same limit as `naru up --nodes`. This module is loaded in the caller's thread, so it does not import the API package. */
 const NODES_MAX = 5000;
 
-const textsByName: Rule = {
-  expected: 'an object whose values are strings',
-  accepts: (value) => record.accepts(value) && Object.values(value as object).every((each) => typeof each === 'string'),
-};
 const records = arrayOf(record, 'objects');
 
 /** Checks the types; the worker checks the values. */
@@ -66,7 +67,7 @@ function checkStartOptions(options: StartClusterOptions): void {
 }
 
 /** The worker keeps nothing of a snapshot. Its data stays in this thread, and is freed with the `Snapshot`. */
-function snapshotMethods(connection: WorkerConnection): Pick<Cluster, 'snapshot' | 'restore'> {
+function snapshotMethods(connection: ClusterConnection): Pick<Cluster, 'snapshot' | 'restore'> {
   const taken = new WeakMap<Snapshot, Uint8Array>();
   return {
     async snapshot() {
@@ -105,7 +106,7 @@ async function connect(workerFile: string, options: StartClusterOptions): Promis
   checkStartOptions(options);
   const { signal, ...rest } = options;
   if (signal?.aborted === true) throw signal.reason;
-  const connection = new WorkerConnection(workerFile, {
+  const connection = new WorkerConnection<typeof calls>(workerFile, {
     ...rest,
     nodes: rest.nodes ?? (rest.nodeGroups === undefined ? 1 : 0),
   });

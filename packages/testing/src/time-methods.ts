@@ -1,8 +1,7 @@
-import { ClusterError } from './cluster-error.ts';
-import type { Attachment, Cluster, TimeParticipant } from './cluster.ts';
-import { checkValue } from './option-rules.ts';
+import { ClusterError, type Attachment, type Cluster, type TimeParticipant } from '@naru/testing-core';
+import { checkValue } from '@naru/testing-core/calls';
 import { readSharedClock } from './shared-clock.ts';
-import type { WorkerConnection } from './worker-connection.ts';
+import type { ClusterConnection } from './worker/calls.ts';
 import type { ParticipantReply } from './worker/time.ts';
 
 const participantMethods = ['idle', 'nextTimer', 'advanceTo'] as const;
@@ -20,7 +19,7 @@ function checkParticipant(participant: TimeParticipant): void {
   });
 }
 
-async function attach(connection: WorkerConnection, participant: TimeParticipant): Promise<Attachment> {
+async function attach(connection: ClusterConnection, participant: TimeParticipant): Promise<Attachment> {
   checkParticipant(participant);
   let isAttached = true;
   const callback = connection.register(async (method: keyof TimeParticipant, ms: number): Promise<ParticipantReply> => {
@@ -42,7 +41,7 @@ async function attach(connection: WorkerConnection, participant: TimeParticipant
 }
 
 export function timeMethods(
-  connection: WorkerConnection,
+  connection: ClusterConnection,
   sharedClock: BigInt64Array,
 ): Pick<Cluster, 'clock' | 'settle' | 'advance' | 'attach'> {
   let latestMs = 0;

@@ -1,7 +1,7 @@
 import { delimiter, join, resolve } from 'node:path';
 import { UsageError, type FlagTable } from '@naru/component';
+import { findProgram } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
-import { findProgram } from '../base/programs.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { compileCache, userCache } from '../base/user-cache.ts';
 import { isLauncherDir, writeLaunchers } from '../host/envtest-launchers.ts';

@@ -3,20 +3,28 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { HOLLOW_NODES_MAX } from '@naru/api';
+import { HOLLOW_NODES_MAX, isDns1123Label } from '@naru/api';
 import { parseDuration, splitCommandLine, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
+import {
+  checkFault,
+  exitStatusOf,
+  faultTypes,
+  jsonReport,
+  junitReport,
+  OUTSIDE_SERVICE_SYNTAX,
+  parseOutsideService,
+  runSuite,
+  whyNotRunnable,
+  type Settings,
+  type SuiteOptions,
+} from '@naru/explorer/command';
 import type { Fault, FaultType } from '@naru/testing';
-import { checkFault, faultTypes } from '@naru/testing/command';
 import { invocation } from '../base/installation.ts';
 import type { CommandContext } from '../base/terminal.ts';
-import type { Settings } from '../explore/explore-test.ts';
-import { decodeReplay, encodeReplay, replayWord } from '../explore/replay.ts';
-import { exitStatusOf, jsonReport, junitReport } from '../explore/results.ts';
-import { runSuite, type SuiteOptions } from '../explore/run-suite.ts';
-import { whyNotRunnable } from '../kuttl/commands.ts';
-import { loadSuite } from '../kuttl/load-suite.ts';
+import { startCluster } from '../library/start-cluster.ts';
 import { command } from './command.ts';
+import { decodeReplay, encodeReplay, replayWord } from './replay-words.ts';
 
 const INTERRUPTED_EXIT = 130;
 const KUSTOMIZATION_FILES = ['kustomization.yaml', 'kustomization.yml', 'Kustomization'];
@@ -29,15 +37,36 @@ const exploreFlags = {
     separator: UNSPLIT,
     description: 'Manifests to apply first: a file, a directory, or - for stdin. Repeatable.',
   },
+  namespace: {
+    type: 'string',
+    description:
+      "The namespace of the tests, and of manifests that name none. (default the suite's for the tests, and default for manifests)",
+  },
   deployment: {
     type: 'string',
     description:
       'The Deployment whose pod the command stands in for, as NAME or NAMESPACE/NAME. (default the only one in --install)',
   },
   container: { type: 'string', description: "The operator's container in that Deployment, if it has several." },
+  'outside-service': {
+    type: 'list',
+    description:
+      'A TCP server, such as a mock, that the command may reach from its own network: HOST:PORT, or ALIAS:PORT=HOST:PORT to reach it at another address. Repeatable.',
+  },
   test: { type: 'list', separator: UNSPLIT, description: 'Run only the test with this name. Repeatable.' },
+  config: {
+    type: 'string',
+    description: "Chainsaw's configuration file. (default the nearest .chainsaw.yaml)",
+  },
+  values: { type: 'list', description: "YAML files for Chainsaw's $values. A later file takes precedence." },
+  'assert-timeout': {
+    type: 'duration',
+    min: 1,
+    description: "Replaces the assert timeout of Chainsaw's configuration.",
+  },
   faults: {
     type: 'list',
+    suggestions: [...faultTypes, 'none'],
     description: `The types of fault to try: ${faultTypes.join(', ')}. With none, each test runs once. (default all)`,
   },
   target: { type: 'list', description: 'Try faults only at these objects: KIND, KIND/NAME or KIND/NAME/SUBRESOURCE.' },
@@ -48,7 +77,7 @@ const exploreFlags = {
   budget: {
     type: 'list',
     description:
-      'When to start no further trial: a duration for all tests, such as 10m, and trials=N or failures=N for each test. (default failures=3)',
+      'When to start no further trial: a duration for all tests, such as 10m, and trials=N or failures=N for each test. A test stops at 3 failures unless failures=N is given.',
   },
   shard: { type: 'string', description: "The part of each test's trials to run, such as 2/4." },
   seed: { type: 'integer', description: 'Shuffles equally promising trials. (default 0, which keeps their order)' },
@@ -103,7 +132,7 @@ const trialFlags: readonly FlagName[] = [
   'parallel',
   'allowed-exit-code',
 ];
-const operatorFlags: readonly FlagName[] = ['deployment', 'container'];
+const operatorFlags: readonly FlagName[] = ['deployment', 'container', 'outside-service'];
 /** They choose the trials or their reports, so a replay's command line leaves them out. */
 const planFlags: readonly string[] = [
   'test',
@@ -164,8 +193,11 @@ function operatorOf(words: readonly string[], values: Values): SuiteOptions['ope
     if (/^\d{1,3}$/u.test(each) && Number(each) <= 255) return Number(each);
     throw invalid('allowed-exit-code', each, 'must be an integer from 0 to 255');
   });
-  const { deployment, container } = values;
-  return words.length === 0 ? undefined : { command: words, deployment, container, allowedExitCodes };
+  const { deployment, container, 'outside-service': outsideServices } = values;
+  const malformed = outsideServices?.find((each) => parseOutsideService(each) === undefined);
+  if (malformed !== undefined || outsideServices?.length === 0)
+    throw invalid('outside-service', malformed ?? '', `must be ${OUTSIDE_SERVICE_SYNTAX}`);
+  return words.length === 0 ? undefined : { command: words, deployment, container, outsideServices, allowedExitCodes };
 }
 
 async function readInstall(
@@ -200,15 +232,15 @@ async function writeReport(flag: 'junit' | 'json', file: string | undefined, tex
 }
 
 export const exploreCommand = command({
-  summary: "Run an operator's kuttl tests, with a fault at each of its requests",
+  summary: "Run an operator's kuttl or Chainsaw tests, with a fault at each request",
   details: `Starts a cluster in this process, applies the manifests of --install, and runs COMMAND in place of
 their Deployment's pod. Each test runs without faults, and then with crashes, failed requests and late
 watch events. A trial fails if the objects end up different.
 
   naru explore tests/scale-down --install dist/install.yaml -- ./bin/manager
 
-TESTS is a directory with kuttl's numbered steps, a directory of those, or a kuttl-test.yaml or its
-directory. With --faults none, COMMAND is optional.
+TESTS is a directory with chainsaw-test.yaml or kuttl's numbered steps, a directory of those, or a
+kuttl-test.yaml or its directory. With --faults none, COMMAND is optional.
 
 The exit status is 1 if a trial fails, or a test with --faults none. It is 2 if the arguments are
 invalid or a test cannot be explored, for example because it fails without faults.`,
@@ -232,9 +264,13 @@ invalid or a test cannot be explored, for example because it fails without fault
     };
     if (!hasFaults) refuse(trialFlags, 'with --faults none');
     if (operator === undefined) refuse(operatorFlags, 'without a command after --');
+    const [problem] = values.namespace === undefined ? [] : isDns1123Label(values.namespace);
+    if (problem !== undefined) throw invalid('namespace', values.namespace ?? '', problem);
     const settings = settingsOf(hasFaults ? values : { ...values, faults: undefined });
     try {
-      const suite = loadSuite(paths, values.test ?? [], env);
+      // Other commands need not load CEL and JMESPath.
+      const { loadSuite } = await import('@naru/explorer/formats');
+      const suite = loadSuite(paths, values.test ?? [], env, values);
       if (settings.replay !== undefined && suite.tests.length > 1)
         throw new UsageError('--replay needs one test; name it with --test');
       for (const each of suite.warnings) remark(`warning: ${each}`);
@@ -250,9 +286,10 @@ invalid or a test cannot be explored, for example because it fails without fault
       const results = await runSuite(suite, {
         install,
         operator,
+        namespace: values.namespace,
         hasFaults,
         settings,
-        nodes: values.nodes,
+        startCluster: async () => await startCluster({ nodes: values.nodes, signal }),
         clusters: values.parallel ?? 1,
         isVerbose: values.verbose,
         env,

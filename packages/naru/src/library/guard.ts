@@ -1,4 +1,4 @@
-// Runs `naru up` for a test, in a temporary directory and on free ports. When stdin is closed, which also happens if the test process
+// Runs `naru up` for a test, in a temporary directory and on free ports. At SIGTERM, which it also gets if the test process
 // is killed, it kills the cluster's processes and deletes the directory. Its argument is the options of `startCluster()` as JSON.
 import { spawn } from 'node:child_process';
 import { createReadStream } from 'node:fs';
@@ -14,7 +14,7 @@ import { messageOf } from '@naru/component/message-of';
 import { removeTree, unmountTree } from '@naru/node';
 import type { WorkerOptions } from '@naru/testing/worker';
 import { commandFile, isSource, root } from '../base/installation.ts';
-import { killSupervised } from '../process/process-table.ts';
+import { killLeftovers } from '../process/process-table.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { configurable } from '../spec/process-spec.ts';
 import { reservePortBase } from './port-base.ts';
@@ -103,7 +103,9 @@ async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void
     await removeTree(dataDir);
   });
   if ((options.log ?? 'silent') !== 'silent') stack.use(followLogs(join(dataDir, files.logs), process.stderr));
-  stack.defer(async () => await killSupervised(dataDir));
+  stack.defer(async () => {
+    await killLeftovers(join(dataDir, files.processes));
+  });
   report({ dataDir });
   await runSupervisor(
     dataDir,
@@ -119,13 +121,11 @@ async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void
 }
 
 const ended = new Promise<void>((resolve) => {
-  process.stdin.once('close', () => resolve()).resume();
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => resolve());
 });
 // The reader may have been killed.
-for (const stream of [process.stdin, process.stdout, process.stderr]) stream.on('error', () => undefined);
+for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 await guard(JSON.parse(process.argv[2] ?? '') as WorkerOptions, ended).catch((error: unknown) => {
   report({ error: messageOf(error) });
   process.exitCode = 1;
 });
-process.stdin.destroy();

@@ -1,5 +1,5 @@
 /** The cluster of `{ processes: true }`: `naru up` with hollow nodes, which the guard process runs and cleans up. */
-import { spawn } from 'node:child_process';
+import assert from 'node:assert';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -10,6 +10,7 @@ import { loadKubeconfig, RestClient, unlessGone, type RestClientOptions } from '
 import { encodeYaml } from '@naru/component/configuration';
 import { runsController, shapeOf } from '@naru/embedded';
 import { kubeconfigOf } from '@naru/embedded/kubeconfig';
+import { endGuarded, spawnGuarded } from '@naru/node';
 import { ClusterError } from '@naru/testing';
 import type { Backend, ProcessControl, WorkerOptions } from '@naru/testing/worker';
 import { CertificateAuthority } from '../pki/certificate-authority.ts';
@@ -29,11 +30,12 @@ interface Guard extends AsyncDisposable {
 
 function startGuard(options: WorkerOptions): Guard {
   const program = fileURLToPath(import.meta.resolve('#naru/src/library/guard.ts'));
-  // Detached, so that it survives a signal to the test's process group and can clean up.
-  const child = spawn(process.execPath, [program, JSON.stringify(options)], {
-    stdio: ['pipe', 'pipe', 'inherit'],
-    detached: true,
+  const child = spawnGuarded([process.execPath, program, JSON.stringify(options)], {
+    ending: 'terminate',
+    stderr: 'inherit',
   });
+  assert(child.stdout !== null);
+  child.once('exit', () => endGuarded(child));
   const dataDir = Promise.withResolvers<string>();
   const exited = new AbortController();
   let reason: string | undefined;
@@ -57,7 +59,7 @@ function startGuard(options: WorkerOptions): Guard {
     exited: exited.signal,
     failed,
     async [Symbol.asyncDispose]() {
-      child.stdin.destroy();
+      endGuarded(child);
       await failed;
     },
   };

@@ -4,9 +4,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { TestResult } from '@naru/explorer/command';
 import { componentMain, eventually, runProgram, type Result } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import type { TestResult } from '../../src/explore/results.ts';
 
 const map = (metadata: string, data = '{}'): string =>
   `apiVersion: v1\nkind: ConfigMap\nmetadata: { ${metadata} }\ndata: ${data}\n---\n`;
@@ -28,16 +28,21 @@ const OPERATOR = `
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { createInterface } from 'node:readline';
+import { connect } from 'node:tls';
 const field = (name) => new RegExp(name + '"?: *"?([^"\\\\s]+)').exec(readFileSync(process.env.KUBECONFIG, 'utf8'))?.[1];
 const pem = (name) => field(name + '-data') && atob(field(name + '-data'));
 const tls = { ca: pem('certificate-authority'), cert: pem('client-certificate'), key: pem('client-key') };
 const headers = { 'content-type': 'application/json', ...(field('token') && { authorization: 'Bearer ' + field('token') }) };
 const url = field('server') + '/api/v1/namespaces/kuttl-test/configmaps';
-const call = (method, path, body) => new Promise((resolve) =>
-  request(url + path, { method, headers, ...tls }, resolve).on('error', () => {}).end(JSON.stringify(body)));
+const call = (method, path, body, createConnection) => new Promise((resolve) =>
+  request(url + path, { method, headers, createConnection, ...tls }, resolve).on('error', () => {}).end(JSON.stringify(body)));
 console.error('started', ...process.argv.slice(2));
 setInterval(() => {}, 1000);
+// A slow handshake between the two requests would look like idleness, and move the list to the next step.
+const spare = connect({ host: new URL(url).hostname, port: new URL(url).port, ...tls }).on('error', () => {});
+await new Promise((resolve) => spare.once('secureConnect', resolve));
 const input = await call('GET', '?watch=true&fieldSelector=metadata.name%3Dwish');
+void call('GET', '', undefined, () => spare).then((list) => list.resume());
 createInterface({ input }).on('error', () => {}).on('line', async (line) => {
   const { type, object } = JSON.parse(line);
   if (type !== 'ADDED' || object.data?.done) return;
@@ -46,7 +51,11 @@ createInterface({ input }).on('error', () => {}).on('line', async (line) => {
 });`;
 const wish = { '00-wish.yaml': map('name: wish'), '00-assert.yaml': map('name: result').replace('data: {}', '') };
 const operator = ['--', process.execPath, 'operator.mjs'];
-const envIn = (cwd: string): NodeJS.ProcessEnv => ({ ...process.env, TMPDIR: join(cwd, 'tmp') });
+const envIn = (cwd: string): NodeJS.ProcessEnv => ({
+  ...process.env,
+  TMPDIR: join(cwd, 'tmp'),
+  KUBECACHEDIR: join(cwd, '.kube'),
+});
 
 async function explore(cwd: string, args: readonly string[], input = ''): Promise<Result> {
   const options = { cwd, env: envIn(cwd), input, allowFailure: true };
@@ -105,8 +114,9 @@ commands:
     [
       undefined,
       `step 00-create: the asserts did not pass within 1s:
-  00-assert.yaml: ConfigMap/a does not match:
-    data.size is "1" instead of "2"
+  00-assert.yaml: ConfigMap/a does not match (- expected, + actual):
+    - data.size: "2"
+    + data.size: "1"
   00-assert.yaml: ConfigMap/c does not exist
   00-assert.yaml: there is no ConfigMap with app=other
   00-errors.yaml: ConfigMap/a matches, but must not`,
@@ -117,6 +127,38 @@ commands:
   t.equal(readFileSync(join(cwd, 'setup'), 'utf8'), 'default\n');
   t.equal(readFileSync(join(cwd, 'tests/a-steps/left'), 'utf8'), 'configmap/c\nconfigmap/kube-root-ca.crt\n');
   await eventually(() => assert.ok(!isRunning(join(cwd, 'tests/a-steps/pid'))));
+});
+
+await t.test('a Chainsaw suite gets its configuration and values, and its warnings reach both reports', async (t) => {
+  const chainsaw = (kind: string, spec: string): string =>
+    `apiVersion: chainsaw.kyverno.io/v1alpha1\nkind: ${kind}\nspec: ${spec}`;
+  const cwd = t.testdir({
+    tmp: {},
+    'config.yaml': chainsaw('Configuration', '{ timeouts: { exec: 1m } }'),
+    'values.yaml': 'job: check',
+    job: {
+      'job.yaml': `{ apiVersion: batch/v1, kind: Job, metadata: { name: ($values.job) },
+        spec: { template: { spec: { restartPolicy: Never, containers: [{ name: c, image: unused, command: ['false'] }] } } } }`,
+      'chainsaw-test.yaml': chainsaw(
+        'Test',
+        `
+  steps:
+    - try:
+        - apply: { file: job.yaml }
+        - wait: { apiVersion: batch/v1, kind: Job, name: check, for: { condition: { name: Complete } } }
+        - get: { apiVersion: v1, kind: Pod, selector: job-name=check }`,
+      ),
+    },
+    later: { 'chainsaw-test.yaml': chainsaw('Test', '{ skip: true }') },
+  });
+  const flags = ['--config=config.yaml', '--values=values.yaml', '--json=a.json', '--junit=a.xml', '--verbose'];
+  const { code, stdout, stderr } = await explore(cwd, ['.', '--faults=none', ...flags]);
+  const warning = 'step #1: the assert on Job/check rests on a simulated result, since hollow pods run no program';
+  t.equal(code, 0, stdout);
+  t.match(stderr, /^check-\w+ +0\/1 +Completed /mu);
+  t.ok(stderr.includes(`job: warning: ${warning}\n`));
+  t.ok(readFileSync(join(cwd, 'a.xml'), 'utf8').includes(warning));
+  t.match(testsIn(join(cwd, 'a.json')), [{ status: 'passed', warnings: [warning] }, { status: 'skipped' }]);
 });
 
 await t.test("a step's writes and commands are repeated while a webhook is down", async (t) => {
@@ -167,7 +209,7 @@ await t.test('a finding has exit status 1, reports, and a command line that repl
     stdout,
     /^Failed: stopped after updating ConfigMap\/wish.*\n.* after step 1 \(00-wish\)\n.*\n.*ConfigMap\/result/mu,
   );
-  t.match(stdout, /^1 of 1 trials failed\.\nNot reached:\n {2}1 restart, outside the targets\n/mu);
+  t.match(stdout, /^1 of 1 trials failed\.\nNot tried: 1 fault at other objects \(--target\); /mu);
   t.match(readFileSync(join(cwd, 'a.xml'), 'utf8'), /<testsuite name="it's" tests="3" failures="1" /u);
   const { replayCommand } = testsIn(join(cwd, 'a.json'))[0]?.exploration?.failures[0] ?? assert.fail(stdout);
   t.ok(stdout.includes(`\n  replay: ${replayCommand}\n`));
@@ -198,21 +240,68 @@ await t.test(
   },
 );
 
-await t.test('Ctrl-C leaves no process or file behind', async (t) => {
-  const cwd = t.testdir({
-    tmp: {},
-    'operator.mjs': OPERATOR,
-    'one.yaml': deployment('one'),
-    test: { '00-run.yaml': kuttl('TestStep', "commands: [{ script: 'echo $$ > new; mv new pid; exec sleep 600' }]") },
+await t.test('a test that the operator has not seen does not pass', async (t) => {
+  const cwd = t.testdir({ tmp: {}, 'operator.mjs': OPERATOR, test: { '00-wish.yaml': map('name: wish') } });
+  const args = ['test', '--namespace=other', '--nodes=0'];
+  const [explored, plain] = await Promise.all([
+    explore(cwd, [...args, '--patience=500ms', ...operator]),
+    explore(cwd, [...args, '--faults=none', ...operator]),
+  ]);
+  t.match(explored, {
+    code: 2,
+    stdout:
+      /^0 of 1 trials failed\..*\nERROR test .*the operator read and wrote none of the test's objects; .* --namespace\n$/su,
+    stderr: /warning: ConfigMap\/wish is in the namespace other, but the operator watches only kuttl-test\n/u,
   });
-  const command = ['--', 'sh', '-c', 'echo $$ > pid; exec "$0" operator.mjs', process.execPath];
-  const args = [componentMain('naru'), 'explore', 'test', '--install=one.yaml', '--patience=100ms', ...command];
-  const child = spawn(process.execPath, args, { cwd, env: envIn(cwd), stdio: 'ignore' });
-  t.teardown(() => void child.kill('SIGKILL'));
-  const pidFiles = [join(cwd, 'pid'), join(cwd, 'test/pid')];
-  await eventually(() => assert.deepEqual(pidFiles.map(isRunning), [true, true]));
-  child.kill('SIGINT');
-  t.strictSame(await once(child, 'exit'), [130, null]);
-  await eventually(() => assert.deepEqual(pidFiles.map(isRunning), [false, false]));
-  t.strictSame(readdirSync(join(cwd, 'tmp')), []);
+  t.match(plain.stderr, /warning: the test's namespace is other, but the operator watches only kuttl-test;/u);
 });
+
+await t.test('a test that skips itself does not pass, and its output keeps its lines', async (t) => {
+  const step = kuttl('TestStep', "commands: [{ script: 'printf skip; sleep 0.1; echo ping' }]");
+  const cwd = t.testdir({ tmp: {}, 'operator.mjs': OPERATOR, test: { '00-skip.yaml': step } });
+  t.match(await explore(cwd, ['test', '--nodes=0', '--patience=500ms', '--verbose', ...operator]), {
+    code: 2,
+    stdout: /^ERROR test .*check that the test changes some/msu,
+    stderr: /^skipping$/mu,
+  });
+});
+
+await t.test('--namespace is for the test, and for the manifests that name none', async (t) => {
+  const data = '{ a: b }';
+  const manifests = map('name: a', data) + map('name: b, namespace: default', data);
+  const cwd = t.testdir({ tmp: {}, test: { '00-assert.yaml': manifests + map('name: a, namespace: own', data) } });
+  const args = ['test', '--namespace=own', '--install=-', '--faults=none', '--nodes=0'];
+  t.match(await explore(cwd, args, manifests), { code: 0, stdout: /^PASS test/u });
+});
+
+await t.test(
+  "an option that the library rejects is named by its flag, and the user's text is left alone",
+  async (t) => {
+    const cwd = t.testdir({ tmp: {}, test: wish });
+    t.match(await explore(cwd, ['test', '--nodes=0', '--shard=set "time"', '--', 'true']), {
+      code: 2,
+      stderr: /--shard must be INDEX\/COUNT, .* but is 'set "time"'\n/u,
+    });
+  },
+);
+
+for (const signal of ['SIGINT', 'SIGHUP', 'SIGKILL'] as const)
+  await t.test(`${signal} leaves no process or file behind`, async (t) => {
+    const cwd = t.testdir({
+      tmp: {},
+      'operator.mjs': OPERATOR,
+      'one.yaml': deployment('one'),
+      test: { '00-run.yaml': kuttl('TestStep', "commands: [{ script: 'echo $$ > new; mv new pid; exec sleep 600' }]") },
+    });
+    const command = ['--', 'sh', '-c', 'echo $$ > pid; exec "$0" operator.mjs', process.execPath];
+    const args = [componentMain('naru'), 'explore', 'test', '--install=one.yaml', '--patience=100ms', ...command];
+    const child = spawn(process.execPath, args, { cwd, env: envIn(cwd), stdio: 'ignore' });
+    t.teardown(() => void child.kill('SIGKILL'));
+    const pidFiles = [join(cwd, 'pid'), join(cwd, 'test/pid')];
+    await eventually(() => assert.deepEqual(pidFiles.map(isRunning), [true, true]));
+    child.kill(signal);
+    t.strictSame(await once(child, 'exit'), signal === 'SIGKILL' ? [null, signal] : [130, null]);
+    await eventually(() => assert.deepEqual(pidFiles.map(isRunning), [false, false]));
+    if (signal === 'SIGKILL') await eventually(() => assert.deepEqual(readdirSync(join(cwd, 'tmp')), []));
+    else t.strictSame(readdirSync(join(cwd, 'tmp')), []);
+  });

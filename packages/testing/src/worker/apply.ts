@@ -12,13 +12,11 @@ import {
 } from '@naru/api';
 import { timeoutSignal } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
-import { ClusterError } from '../cluster-error.ts';
-import type { NamespaceOptions } from '../cluster.ts';
-import { checkOptions, text } from '../option-rules.ts';
-import type { CallContext } from './backend.ts';
-import { isBlank, readManifests, type Manifest, type ManifestSource } from './manifests.ts';
+import { retrying, type ExplorerContext } from '@naru/explorer/worker';
+import { ClusterError, type ApplyOptions } from '@naru/testing-core';
+import { checkOptions, text } from '@naru/testing-core/calls';
+import { isBlank, readManifests, type Manifest, type ManifestSource } from '@naru/testing-core/worker';
 import { chooseNamespace, plainJson } from './objects.ts';
-import { retrying } from './stand-in/retry.ts';
 
 const FIELD_MANAGER = 'naru-test';
 /** As in controller-runtime's envtest. */
@@ -42,14 +40,18 @@ async function wrapApplyErrors<T>({ file, object }: Manifest, action: () => Prom
 }
 
 async function write(
-  { client }: CallContext,
+  { client }: ExplorerContext,
   resource: Resource,
   object: KubeObject,
-  options: NamespaceOptions,
+  options: ApplyOptions,
 ): Promise<Stored> {
   // Server-side apply rejects managedFields, which an object has if it was read from the cluster.
   const { managedFields: _, namespace: own, ...metadata } = object.metadata;
-  const namespace = chooseNamespace(resource, own, options);
+  const namespace = chooseNamespace(
+    resource,
+    isBlank(own) ? (options.namespace ?? options.defaultNamespace) : own,
+    options,
+  );
   const body = { ...object, metadata: { ...metadata, namespace } };
   if (isBlank(metadata.name)) {
     const path = `${pathOf(resource, { namespace })}?fieldManager=${FIELD_MANAGER}&fieldValidation=Strict`;
@@ -60,7 +62,7 @@ async function write(
 }
 
 /** Waits until a CRD is established, and discovery lists its served versions. No watch reports the latter. */
-async function waitUntilServed(context: CallContext, name: string): Promise<Stored<CustomResourceDefinition>> {
+async function waitUntilServed(context: ExplorerContext, name: string): Promise<Stored<CustomResourceDefinition>> {
   const { client, discovery, signal } = context;
   using timeout = timeoutSignal(DEFINITION_TIMEOUT_MS);
   for (let waitMs = DEFINITION_POLL_MS; ; waitMs *= 1.5) {
@@ -82,11 +84,11 @@ async function waitUntilServed(context: CallContext, name: string): Promise<Stor
 
 /** Applies the objects one by one, and stops at the first error. Nothing is applied unless all sources can be decoded. */
 export async function apply(
-  context: CallContext,
+  context: ExplorerContext,
   sources: readonly ManifestSource[],
-  options: NamespaceOptions,
+  options: ApplyOptions,
 ): Promise<object[]> {
-  checkOptions(options, { namespace: text });
+  checkOptions(options, { namespace: text, defaultNamespace: text });
   const manifests = await readManifests(sources);
   const results = new Map<Manifest, object>();
   const resources = new Map<string, Resource>();

@@ -4,15 +4,12 @@
  */
 import { deserialize, serialize } from 'node:v8';
 import type { EmbeddedSnapshot } from '@naru/embedded';
-import { checkValue, text } from '../option-rules.ts';
+import { explorationCalls, operatorCalls, retrying, type ExplorerContext } from '@naru/explorer/worker';
+import { checkValue, text, type Connection } from '@naru/testing-core/calls';
+import { embeddedOf, kubeconfigFor, processesOf, webhookCertificate } from '@naru/testing-core/worker';
 import { apply } from './apply.ts';
-import { embeddedOf, processesOf, type CallContext } from './backend.ts';
-import { explorationCalls } from './explore/exploration.ts';
 import { failPod } from './fail-pod.ts';
-import { operatorCalls } from './faults/operator-calls.ts';
-import { kubeconfigFor, webhookCertificate } from './identities.ts';
 import { deleteObject, getObject, listObjects } from './objects.ts';
-import { retrying } from './stand-in/retry.ts';
 import { advance, attach, settle, sharedClockOf } from './time.ts';
 import { waitFor, waitForDeletion } from './wait.ts';
 
@@ -46,9 +43,7 @@ export const calls = {
   ...explorationCalls,
   kill: async ({ backend }, name: string) => [...(await processesOf(backend, 'kill').kill(checkName(name)))],
   restart: async ({ backend }, name: string) => [...(await processesOf(backend, 'restart').restart(checkName(name)))],
-} satisfies Record<string, (context: CallContext, ...args: never[]) => unknown>;
+} satisfies Record<string, (context: ExplorerContext, ...args: never[]) => unknown>;
 
 export type CallName = keyof typeof calls;
-export type CallArguments<N extends CallName> =
-  Parameters<(typeof calls)[N]> extends [unknown?, ...infer Rest] ? Rest : never;
-export type CallResult<N extends CallName> = Awaited<ReturnType<(typeof calls)[N]>>;
+export type ClusterConnection = Connection<typeof calls>;

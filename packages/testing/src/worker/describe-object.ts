@@ -3,7 +3,7 @@ import type { Stored } from '@naru/api';
 import { withoutManagedFields, type Client } from '@naru/client';
 import { encodeYaml } from '@naru/component/configuration';
 import { messageOf } from '@naru/component/message-of';
-import { describeEvents } from './describe-events.ts';
+import { describeEvents } from '@naru/testing-core/worker';
 import type { Target } from './objects.ts';
 
 export function describeTarget({ resource, name, namespace }: Target): string {

@@ -1,12 +1,11 @@
 /** `failPod`. It annotates the pod, and the hollow kubelet treats the result like any other exit of a container. */
 import { namespaceOf, pods, type ContainerStatus, type Pod, type Stored } from '@naru/api';
-import { ClusterError } from '../cluster-error.ts';
-import type { FailPodOptions, ObjectReference } from '../cluster.ts';
-import { checkOptions, integer, text } from '../option-rules.ts';
-import type { CallContext } from './backend.ts';
+import { ClusterError, type FailPodOptions, type ObjectReference } from '@naru/testing-core';
+import { checkOptions, integer, text } from '@naru/testing-core/calls';
+import { timeoutRule, type CallContext } from '@naru/testing-core/worker';
 import { describeTarget } from './describe-object.ts';
 import type { Target } from './objects.ts';
-import { timeoutRule, waitUntil } from './wait.ts';
+import { waitUntil } from './wait.ts';
 
 /** Followed by a container's name. The hollow runtime defines it. */
 const EXIT_ANNOTATION_PREFIX = 'exit.hollow.naru.dev/';

@@ -1,11 +1,15 @@
 /** Resolves references to objects, and reads and deletes objects. */
 import type { Resource } from '@naru/api';
 import { listAll } from '@naru/client';
-import { ClusterError } from '../cluster-error.ts';
-import type { DeleteOptions, ListOptions, NamespaceOptions, ObjectReference } from '../cluster.ts';
-import { boolean, checkOptions, checkValue, integer, oneOf, text, type Rule } from '../option-rules.ts';
-import type { CallContext } from './backend.ts';
-import { isBlank } from './manifests.ts';
+import {
+  ClusterError,
+  type DeleteOptions,
+  type ListOptions,
+  type NamespaceOptions,
+  type ObjectReference,
+} from '@naru/testing-core';
+import { boolean, checkOptions, checkValue, integer, oneOf, text, type Rule } from '@naru/testing-core/calls';
+import { isBlank, type CallContext } from '@naru/testing-core/worker';
 
 export interface Target {
   readonly resource: Resource;

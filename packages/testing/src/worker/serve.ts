@@ -5,15 +5,21 @@ import { isStatusError } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { createLogger, startTimeout, systemEnvironment } from '@naru/component';
 import { start } from '@naru/embedded';
-import { ClusterError } from '../cluster-error.ts';
-import { plainError, type Failure, type FromWorker, type Reply, type ToWorker } from '../messages.ts';
-import type { Backend, CallContext, WorkerOptions } from './backend.ts';
+import { CertManager, type ExplorerContext } from '@naru/explorer/worker';
+import { ClusterError } from '@naru/testing-core';
+import {
+  OptionError,
+  plainError,
+  type Failure,
+  type FromWorker,
+  type Reply,
+  type ToWorker,
+} from '@naru/testing-core/calls';
+import { Discovery, type Backend, type WorkerOptions } from '@naru/testing-core/worker';
 import { calls, type CallName } from './calls.ts';
-import { CertManager } from './cert-manager/cert-manager.ts';
-import { Discovery } from './discovery.ts';
 import { advanceWhileWaiting } from './time.ts';
 
-export type { Backend, ProcessControl, WorkerOptions } from './backend.ts';
+export type { Backend, ProcessControl, WorkerOptions } from '@naru/testing-core/worker';
 
 /** Longer than the timeout of `naru up`, whose error says more. */
 const START_TIMEOUT_MS = 180_000;
@@ -34,6 +40,7 @@ export async function startEmbedded(options: WorkerOptions, signal: AbortSignal)
 }
 
 function failureOf(error: unknown): Failure {
+  if (error instanceof OptionError) return { message: error.problem, option: error.option };
   if (error instanceof ClusterError) return { message: error.message, status: error.status, cause: error.cause };
   if (isStatusError(error)) return { message: error.message, status: error.status };
   const cause = plainError(error);
@@ -49,7 +56,7 @@ export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal
   const invocations = new Map<number, (reply: Reply) => void>();
   let lastId = 0;
 
-  const invoke: CallContext['invoke'] = async ({ callbackId }, ...args) => {
+  const invoke: ExplorerContext['invoke'] = async ({ callbackId }, ...args) => {
     const id = ++lastId;
     const reply = await new Promise<Reply>((resolve) => {
       invocations.set(id, resolve);
@@ -60,7 +67,7 @@ export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal
     return reply.value as never;
   };
 
-  const started = (async (): Promise<CallContext> => {
+  const started = (async (): Promise<ExplorerContext> => {
     const cancelTimeout = startTimeout(START_TIMEOUT_MS, () =>
       crash(new Error(`it is not ready after ${START_TIMEOUT_MS} ms`)),
     );
@@ -95,7 +102,7 @@ export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal
 
   async function answer({ id, name, args }: Extract<ToWorker, { type: 'call' }>): Promise<void> {
     try {
-      const call = calls[name as CallName] as (context: CallContext, ...args: readonly unknown[]) => unknown;
+      const call = calls[name as CallName] as (context: ExplorerContext, ...args: readonly unknown[]) => unknown;
       send({ type: 'result', id, value: await call(await started, ...args) });
     } catch (error) {
       send({ type: 'failure', id, failure: failureOf(error) });

@@ -1,11 +1,16 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { EmbeddedCluster } from '@naru/embedded';
-import type { SettleOptions, TimeParticipant } from '../cluster.ts';
-import type { Callback } from '../messages.ts';
-import { checkOptions } from '../option-rules.ts';
+import type { SettleOptions, TimeParticipant } from '@naru/testing-core';
+import { checkOptions, type Callback } from '@naru/testing-core/calls';
+import {
+  embeddedOf,
+  timeoutMsOf,
+  timeoutRule,
+  type Backend,
+  type CallContext,
+  type PendingWait,
+} from '@naru/testing-core/worker';
 import { newSharedClock, setSharedClock } from '../shared-clock.ts';
-import { embeddedOf, type Backend, type CallContext, type PendingWait } from './backend.ts';
-import { timeoutMsOf, timeoutRule } from './wait.ts';
 
 /** How often a wait looks for new timers of a frozen cluster. */
 const POLL_MS = 20;

@@ -1,35 +1,16 @@
 /** `waitFor` and `waitForDeletion`. Their timeouts use real time. */
 import { setImmediate, setTimeout as delay } from 'node:timers/promises';
-import { isGone, isNotFound, isStatusError, isTooManyRequests, parseGoDurationMs, type Stored } from '@naru/api';
+import { isGone, isNotFound, isStatusError, isTooManyRequests, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component/message-of';
-import { ClusterError } from '../cluster-error.ts';
-import type { ObjectReference, WaitOptions } from '../cluster.ts';
-import type { Callback } from '../messages.ts';
-import { checkOptions, text, type Rule } from '../option-rules.ts';
-import type { CallContext } from './backend.ts';
+import { ClusterError, type ObjectReference, type WaitOptions } from '@naru/testing-core';
+import { checkOptions, text, type Callback } from '@naru/testing-core/calls';
+import { timeoutMsOf, timeoutRule, type CallContext } from '@naru/testing-core/worker';
 import { describeObject, describeTarget } from './describe-object.ts';
 import { plainJson, resolveReference, type Target } from './objects.ts';
 
-/** As in `kubectl wait`. */
-const DEFAULT_TIMEOUT_MS = 30_000;
-/** The longest delay of a Node timer. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const RETRY_MS = 100;
 /** How long after the timeout the first check may finish, so that a short timeout still looks at the object once. */
 const FIRST_CHECK_MS = 5000;
-
-const millisecondsOf = (value: unknown): unknown => (typeof value === 'string' ? parseGoDurationMs(value) : value);
-
-/** The milliseconds of an option that has passed `timeoutRule`. */
-export const timeoutMsOf = (value: number | string = DEFAULT_TIMEOUT_MS): number => millisecondsOf(value) as number;
-
-export const timeoutRule: Rule = {
-  expected: "a positive number of milliseconds or a duration such as '10s', of at most 24 days",
-  accepts: (value) => {
-    const ms = millisecondsOf(value);
-    return typeof ms === 'number' && ms > 0 && ms <= TIMEOUT_MS_MAX;
-  },
-};
 
 /** Whether a later request may succeed: the server or the store is unavailable, or the watch is too old. */
 const isTransient = (error: unknown): boolean =>

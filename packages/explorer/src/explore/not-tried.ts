@@ -1,0 +1,36 @@
+/** The line that says what an exploration has left out, and which option would try it. */
+import type { ExploreReport, ExploreSettings } from '@naru/testing-core';
+import { optionName } from '../names.ts';
+import { faultTypes } from '../worker/faults/fault.ts';
+
+type Results = Pick<ExploreReport, 'passed' | 'failures' | 'unconfirmed' | 'notReached' | 'inapplicable' | 'limit'>;
+
+const limits = { time: 'the time limit', trials: 'the trial limit', failures: 'the failure limit' } as const;
+
+export function describeNotTried(results: Results, { faults, patience, replay, names }: ExploreSettings): string {
+  if (replay !== undefined) return '';
+  const { passed, failures, unconfirmed, notReached, inapplicable, limit } = results;
+  const option = (name: string): string => `(${optionName(name, names)})`;
+  const reasons = {
+    budget:
+      limit === undefined ? 'after a run that did not end' : `beyond ${limits[limit]} ${option(`budget.${limit}`)}`,
+    targets: `at other objects ${option('targets')}`,
+    shard: `in other shards ${option('shard')}`,
+    'not triggered': 'not triggered',
+  };
+  const counts = Array.from(
+    Map.groupBy(notReached, ({ reason }) => reason),
+    ([reason, { length }]) => `${length} ${length === 1 ? 'fault' : 'faults'} ${reasons[reason]}`,
+  );
+  const tried = [...passed, ...[...failures, ...unconfirmed].map((each) => each.replay)];
+  const unselected = faultTypes.filter((each) => faults?.includes(each) === false);
+  return [
+    tried.length > 0 && tried.every(({ step }) => step === 0) && "any fault after the operator's start",
+    ...counts,
+    unselected.length > 0 && `${unselected.join(', ')} ${option('faults')}`,
+    inapplicable.length > 0 && `${inapplicable.join(', ')} (applicable to no request)`,
+    patience === undefined && `waiting for late damage in every trial ${option('patience')}`,
+  ]
+    .filter(Boolean)
+    .join('; ');
+}

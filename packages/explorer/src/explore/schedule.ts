@@ -1,0 +1,132 @@
+/**
+ * Decides which trials share a run, and collects their outcomes. A run has at most one fault in each step. A step ends only when the
+ * objects match the fault-free run again, so the next fault starts from the same objects as it would alone, without repeating the
+ * restore, the operator's start and the earlier steps.
+ */
+import type { ExploreFailure, ExploreProgress, ExploreReport, Fault } from '@naru/testing-core';
+
+const DEFAULT_FAILURES = 3;
+/** How often a fault is tried until it counts as not triggered. */
+const ATTEMPTS_MAX = 3;
+
+export type Outcome =
+  | { readonly type: 'passed' }
+  | { readonly type: 'failed' | 'unconfirmed'; readonly failure: ExploreFailure }
+  | { readonly type: 'not triggered'; readonly detail: string; readonly isFinal: boolean }
+  /** Another fault has ended the run. */
+  | { readonly type: 'interrupted' };
+
+export interface RunResult {
+  /** One for each fault. */
+  readonly outcomes: readonly Outcome[];
+  /** Whether the user's function is still running, so that no other run may follow. */
+  readonly isAbandoned: boolean;
+  /** The real time since the exploration began. The caller's thread may have a fake clock. */
+  readonly elapsedMs: number;
+}
+
+export interface Budget {
+  readonly trials?: number | undefined;
+  readonly failures?: number | undefined;
+  readonly timeMs?: number | undefined;
+}
+
+const restarts = ({ type }: Fault): boolean => type === 'restart' || type === 'stale-list';
+
+/** A restart would hide the damage that an earlier fault has done to the operator's memory, except what it does itself. */
+function canFollow(earlier: Fault, later: Fault): boolean {
+  if (earlier.releaseStep !== undefined || later.releaseStep !== undefined) return false;
+  const lastStep = earlier.restartStep ?? earlier.step ?? Infinity;
+  return lastStep < (later.step ?? 0) && (restarts(earlier) || !restarts(later));
+}
+
+/** Whether two faults would probably find the same bug. */
+const isSimilar = (a: Fault, b: Fault): boolean =>
+  a.step === b.step &&
+  (a.restartStep === undefined ? a.verb === b.verb && a.target === b.target : a.restartStep === b.restartStep);
+
+export class Schedule {
+  readonly #plan: readonly Fault[];
+  readonly #budget: Budget;
+  readonly #outcomes = new Map<Fault, Exclude<Outcome, { type: 'interrupted' }>>();
+  readonly #attempts = new Map<Fault, number>();
+  readonly #running = new Set<Fault>();
+  /** Faults that are less promising than the plan says. They are tried after the others. */
+  readonly #postponed = new Set<Fault>();
+  #failed = 0;
+  /** Why no further trial may start. */
+  #end: 'time' | 'failures' | 'abandoned' | undefined;
+
+  /** @param elapsedMs the time that the runs without faults have taken */
+  constructor(plan: readonly Fault[], budget: Budget, elapsedMs: number) {
+    this.#plan = plan;
+    this.#budget = budget;
+    if (elapsedMs >= (budget.timeMs ?? Infinity)) this.#end = 'time';
+  }
+
+  get progress(): ExploreProgress {
+    return { done: this.#outcomes.size, planned: this.#plan.length, failed: this.#failed };
+  }
+
+  /** Whether `take` can never return a fault again. */
+  get isFinished(): boolean {
+    return this.#running.size === 0 && this.#waiting().length === 0;
+  }
+
+  /** The faults of the next run: the most promising one, and the best that fit into other steps. Empty if none is waiting. */
+  take(): readonly Fault[] {
+    const run: Fault[] = [];
+    const waiting = this.#waiting();
+    const promising = waiting.filter((each) => !this.#postponed.has(each));
+    for (const fault of promising.length > 0 ? promising : waiting)
+      if (run.every((other) => canFollow(other, fault) || canFollow(fault, other))) run.push(fault);
+    for (const fault of run) this.#running.add(fault);
+    return run.toSorted((a, b) => (a.step ?? 0) - (b.step ?? 0));
+  }
+
+  /** @returns the progress after each trial that has ended */
+  finish(faults: readonly Fault[], { outcomes, isAbandoned, elapsedMs }: RunResult): readonly ExploreProgress[] {
+    if (isAbandoned) this.#end ??= 'abandoned';
+    if (elapsedMs >= (this.#budget.timeMs ?? Infinity)) this.#end ??= 'time';
+    return faults.flatMap((fault, i) => {
+      this.#running.delete(fault);
+      const outcome = outcomes[i];
+      // The operator has recovered from those before a failure, so only the later steps are left to check.
+      if (outcomes.slice(i + 1).some(({ type }) => type === 'failed')) this.#postponed.add(fault);
+      if (outcome === undefined || outcome.type === 'interrupted') return [];
+      const attempts = (this.#attempts.get(fault) ?? 0) + 1;
+      this.#attempts.set(fault, attempts);
+      if (outcome.type === 'not triggered' && !outcome.isFinal && attempts < ATTEMPTS_MAX) return [];
+      this.#outcomes.set(fault, outcome);
+      if (outcome.type === 'unconfirmed') return { ...this.progress, unconfirmed: outcome.failure };
+      if (outcome.type !== 'failed') return this.progress;
+      for (const other of this.#plan) if (isSimilar(fault, other)) this.#postponed.add(other);
+      if (++this.#failed >= (this.#budget.failures ?? DEFAULT_FAILURES)) this.#end ??= 'failures';
+      return { ...this.progress, failure: outcome.failure };
+    });
+  }
+
+  results(): Pick<ExploreReport, 'trials' | 'passed' | 'failures' | 'unconfirmed' | 'notReached' | 'limit'> {
+    const outcomes = [...this.#outcomes.values()];
+    const failuresOf = (type: 'failed' | 'unconfirmed'): ExploreFailure[] =>
+      outcomes.flatMap((each) => (each.type === type ? each.failure : []));
+    const isCut = outcomes.length < this.#plan.length;
+    return {
+      ...(isCut && this.#end !== 'abandoned' && { limit: this.#end ?? 'trials' }),
+      trials: outcomes.filter(({ type }) => type !== 'not triggered').length,
+      passed: this.#plan.filter((each) => this.#outcomes.get(each)?.type === 'passed'),
+      failures: failuresOf('failed'),
+      unconfirmed: failuresOf('unconfirmed'),
+      notReached: this.#plan.flatMap((replay): ExploreReport['notReached'] => {
+        const outcome = this.#outcomes.get(replay);
+        if (outcome === undefined) return [{ reason: 'budget', replay }];
+        return outcome.type === 'not triggered' ? [{ reason: 'not triggered', detail: outcome.detail, replay }] : [];
+      }),
+    };
+  }
+
+  #waiting(): readonly Fault[] {
+    const allowed = this.#end === undefined ? this.#plan.slice(0, this.#budget.trials) : [];
+    return allowed.filter((each) => !this.#outcomes.has(each) && !this.#running.has(each));
+  }
+}

@@ -1,0 +1,176 @@
+/** Runs one test on a prepared cluster: once without faults, or through `explore()`. */
+import { messageOf } from '@naru/component/message-of';
+import type {
+  Cluster,
+  ExploreFailure,
+  ExploreProgress,
+  ExploreSettings,
+  ExploreSubject,
+  Fault,
+  OperatorCommand,
+} from '@naru/testing-core';
+import { describeTotals, section } from '../explore/summary.ts';
+import { stepMsMax, stepsOf, type Test } from '../steps/model.ts';
+import { runTest, type TestOptions } from '../steps/run-test.ts';
+import { flagsByOption } from './flag-names.ts';
+import { describeProgress } from './progress.ts';
+import { describeFinding, describeUnconfirmed, type Exploration, type Finding, type TestResult } from './results.ts';
+import { Scenario } from './scenario.ts';
+
+const PROGRESS_INTERVAL_MS = 10_000;
+const EXIT_POLL_MS = 50;
+/** The library's default. */
+const TIMEOUT_MS_MIN = 30_000;
+const TIMEOUT_MS_MAX = 86_400_000;
+/** Lets a step report its own timeout before the library does. */
+const STEP_MARGIN_MS = 10_000;
+
+export interface Settings extends ExploreSettings {
+  readonly timeout?: number | undefined;
+  readonly budget?: { readonly trials?: number; readonly failures?: number; readonly time?: number | undefined };
+}
+
+export interface TestContext {
+  readonly cluster: Cluster;
+  readonly steps: Omit<TestOptions, 'endStep'>;
+  /** The number of clusters that run trials. */
+  readonly clusters: number;
+  /** Prepares a further cluster like the first. */
+  readonly prepare: (cluster: Cluster) => Promise<Omit<TestOptions, 'endStep'>>;
+  readonly print: (line: string) => void;
+  readonly remark: (line: string) => void;
+  readonly replayCommand: (test: Test, fault: Fault) => string;
+}
+
+export type Outcome = Omit<TestResult, 'name' | 'seconds'>;
+
+/** Runs the test as kuttl or Chainsaw would, with an operator of its own. */
+export async function runOnce(
+  test: Test,
+  operator: OperatorCommand | undefined,
+  { timeout }: Settings,
+  { cluster, steps, remark }: TestContext,
+): Promise<Outcome> {
+  const snapshot = await cluster.snapshot();
+  const running = operator === undefined ? undefined : await cluster.runOperator({ operator, timeout });
+  const exited = new AbortController();
+  const checkExit = (): void => {
+    if (running?.exit !== undefined) exited.abort(new Error(`the operator crashed: ${running.exit}`));
+  };
+  const timer = setInterval(checkExit, EXIT_POLL_MS);
+  try {
+    await runTest(test, {
+      ...steps,
+      signal: AbortSignal.any([steps.signal, exited.signal]),
+      async endStep(_, asserted) {
+        await asserted;
+        await cluster.settle({ timeout });
+        checkExit();
+        exited.signal.throwIfAborted();
+      },
+    });
+    return { status: 'passed' };
+  } catch (error) {
+    const output = running?.output.trimEnd() ? running.output.trimEnd().split('\n') : [];
+    return {
+      status: 'failed',
+      message: [messageOf(error), ...section("The end of the operator's output:", output, Infinity)].join('\n'),
+    };
+  } finally {
+    clearInterval(timer);
+    const watched = await running?.watchedNamespaces();
+    const { namespace = steps.namespace } = test;
+    if (watched?.includes(namespace) === false)
+      remark(
+        `${test.name}: warning: the test's namespace is ${namespace}, but the operator watches only ${watched.join(', ')}; see --namespace`,
+      );
+    await running?.stop();
+    await cluster.restore(snapshot);
+  }
+}
+
+/** The library allows a step twice its timeout, which must cover the step's own limits. */
+function defaultTimeoutMs(test: Test): number {
+  const longestMs = Math.max(...stepsOf(test).map(stepMsMax));
+  return Math.min(Math.max(Math.ceil((longestMs + STEP_MARGIN_MS) / 2), TIMEOUT_MS_MIN), TIMEOUT_MS_MAX);
+}
+
+function whyUnexplored({ missedScenario, limit }: Exploration): string {
+  if (missedScenario)
+    return "the operator read and wrote none of the test's objects; check that the test changes some, and if the operator watches one namespace, name that with --namespace";
+  return limit === 'time' ? 'the time of --budget ended before the first trial' : 'no fault was triggered';
+}
+
+/** Prints the progress, and each warning and failure when it is found. */
+export async function exploreTest(
+  test: Test,
+  operator: OperatorCommand,
+  settings: Settings,
+  context: TestContext,
+): Promise<Outcome> {
+  const { cluster, steps, print, remark } = context;
+  const { time = Infinity, trials: trialsMax = Infinity } = settings.budget ?? {};
+  const endMs = performance.now() + time;
+  const findingOf = (failure: ExploreFailure): Finding => ({
+    ...failure,
+    replayCommand: context.replayCommand(test, failure.replay),
+  });
+  let latest: { readonly progress: ExploreProgress; readonly sinceMs: number } | undefined;
+  const printProgress = (): void => {
+    const nowMs = performance.now();
+    const pace = { trialsMs: nowMs - (latest?.sinceMs ?? 0), budgetLeftMs: endMs - nowMs, trialsMax };
+    remark(
+      `${test.name}: ${latest === undefined ? 'running without faults' : describeProgress(latest.progress, pace)}`,
+    );
+  };
+  let hasFailedWithoutFaults = false;
+  const onStepError = (error: unknown): never => {
+    hasFailedWithoutFaults ||= latest === undefined;
+    throw error;
+  };
+  const subjectOf = (each: Cluster, options: TestContext['steps']): ExploreSubject => {
+    const scenario = new Scenario(each, test, options);
+    return { operator, scenario: async (run) => await scenario.run(run.signal).catch(onStepError) };
+  };
+  const parallel = {
+    clusters: context.clusters,
+    setUp: async (other: Cluster) => subjectOf(other, await context.prepare(other)),
+  };
+  const onProgress = (progress: ExploreProgress): void => {
+    const { failure, unconfirmed, warnings = [] } = progress;
+    const isFirst = latest === undefined;
+    latest = { progress, sinceMs: latest?.sinceMs ?? performance.now() };
+    for (const each of warnings) remark(`${test.name}: warning: ${each}`);
+    if (failure !== undefined) print(describeFinding(findingOf(failure)));
+    if (unconfirmed !== undefined) print(describeUnconfirmed(findingOf(unconfirmed)));
+    if (isFirst) printProgress();
+  };
+  printProgress();
+  const timer = setInterval(printProgress, PROGRESS_INTERVAL_MS);
+  const timeout = settings.timeout ?? defaultTimeoutMs(test);
+  const names = { steps: stepsOf(test).map(({ name }) => name), options: flagsByOption };
+  const {
+    ok,
+    summary: _,
+    ...report
+  } = await cluster
+    .explore({ ...settings, timeout, names, ...subjectOf(cluster, steps), parallel, onProgress })
+    .catch((error: unknown) => {
+      if (!hasFailedWithoutFaults) throw error;
+      throw new Error(`${messageOf(error)}\nRun it with --faults none to see the operator's output.`, { cause: error });
+    })
+    .finally(() => clearInterval(timer));
+  const exploration = {
+    ...report,
+    failures: report.failures.map(findingOf),
+    unconfirmed: report.unconfirmed.map(findingOf),
+  };
+  print(
+    [...describeTotals(report), ...section('Ignored, since they differ without faults too:', report.ignored)].join(
+      '\n',
+    ),
+  );
+  if (report.failures.length > 0) return { status: 'failed', exploration };
+  if (ok && !report.missedScenario) return { status: 'passed', exploration };
+  return { status: 'error', message: whyUnexplored(exploration), exploration };
+}

@@ -1,0 +1,166 @@
+/** The calls behind `explore()`. The caller's thread decides which trials this cluster runs. */
+import assert from 'node:assert/strict';
+import { ClusterError, type ExploreReport, type ExploreSettings, type Fault } from '@naru/testing-core';
+import {
+  arrayOf,
+  checkOptions,
+  integer,
+  oneOf,
+  record,
+  texts,
+  textsByName,
+  type Callback,
+} from '@naru/testing-core/calls';
+import { embeddedOf, timeoutMsOf, timeoutRule } from '@naru/testing-core/worker';
+import type { Budget, RunResult } from '../../explore/schedule.ts';
+import type { OperatorControl, StandInSpec } from '../../launcher.ts';
+import { optionName } from '../../names.ts';
+import type { ExplorerContext } from '../context.ts';
+import { checkFault, faultTypes, targetRule } from '../faults/fault.ts';
+import { connectOperator, operatorRules } from '../faults/operator-calls.ts';
+import { startingPoint } from '../stand-in/starting-point.ts';
+import { Comparison } from './comparison.ts';
+import { Journal } from './journal.ts';
+import { planTrials, type Plan } from './plan.ts';
+import { WATCH_ENDING } from './recovery.ts';
+import { learn, type Reference } from './reference.ts';
+import type { RunOptions } from './run.ts';
+import { runTrials } from './trials.ts';
+
+const DEFAULT_PATIENCE_MS = 3000;
+
+/** The result of the runs without faults. */
+export interface Learned extends Plan, Pick<ExploreReport, 'inapplicable' | 'ignored' | 'warnings' | 'missedScenario'> {
+  readonly budget: Budget;
+  readonly elapsedMs: number;
+}
+
+export interface Callbacks {
+  readonly control: Callback<OperatorControl>;
+  readonly scenario: Callback<() => Promise<void>>;
+  readonly abortScenario: Callback<(reason: string) => void>;
+  readonly invariant: Callback<() => Promise<void>>;
+}
+
+function isShard(value: unknown): boolean {
+  const [, index, count] = /^([1-9]\d{0,5})\/([1-9]\d{0,5})$/u.exec(typeof value === 'string' ? value : '') ?? [];
+  return Number(index) <= Number(count);
+}
+
+function checkExploreOptions(options: ExploreSettings): void {
+  checkOptions(options, {
+    ...operatorRules,
+    faults: arrayOf(oneOf(faultTypes), faultTypes.join(', ')),
+    targets: arrayOf(targetRule),
+    shard: { expected: "INDEX/COUNT, from '1/4' to '4/4' for four shards", accepts: isShard },
+    ignore: {
+      expected: 'an array of KIND or KIND/NAME, each optionally followed by :PATH',
+      accepts: (value) =>
+        texts.accepts(value) && (value as string[]).every((each) => /^[A-Z]\w*(?:[/:].+)?$/u.test(each)),
+    },
+    budget: record,
+    seed: integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+    patience: timeoutRule,
+    replay: record,
+    names: record,
+  });
+  checkOptions(options.names ?? {}, { steps: texts, options: textsByName });
+  const count = integer(1, Number.MAX_SAFE_INTEGER);
+  checkOptions(options.budget ?? {}, { trials: count, time: timeoutRule, failures: count });
+  if (options.replay !== undefined) checkFault(options.replay, 'explore');
+}
+
+/** @throws ClusterError if there is nothing to try */
+function planOf(reference: Reference, options: ExploreSettings): Plan & Pick<Learned, 'inapplicable'> {
+  const { faults: types = faultTypes, seed = 0, targets, shard, replay } = options;
+  if (replay !== undefined) return { faults: [replay], omitted: [], merged: 0, inapplicable: [] };
+  const plan = planTrials({ ...reference, types, seed, targets, shard });
+  const all = [...plan.faults, ...plan.omitted.map((each) => each.replay)];
+  if (plan.faults.length === 0 && !plan.omitted.some(({ reason }) => reason === 'shard')) {
+    const known = [...new Set(all.map(({ target = '' }) => target))].toSorted().join(', ');
+    throw new ClusterError(
+      all.length === 0
+        ? [
+            `the operator makes no request in this scenario that ${types.join(', ')} could affect`,
+            ...reference.warnings,
+          ].join('\n')
+        : `no fault matches the option ${optionName('targets', options.names)}; this scenario has ${known}`,
+    );
+  }
+  return { ...plan, inapplicable: types.filter((type) => !all.some((each) => each.type === type)) };
+}
+
+async function beginExploration(
+  context: ExplorerContext,
+  callbacks: Callbacks,
+  options: ExploreSettings,
+  spec: StandInSpec | undefined,
+): Promise<Learned> {
+  checkExploreOptions(options);
+  const { backend, invoke } = context;
+  const cluster = embeddedOf(backend, 'explore');
+  if (context.exploration !== undefined) throw new ClusterError('explore() is already running on this cluster');
+  await using stack = new AsyncDisposableStack();
+  context.exploration = {};
+  stack.defer(() => void (context.exploration = context.scenario = undefined));
+  const startMs = performance.now();
+  const { proxy, standIn } = stack.use(await connectOperator(context, { ...options, standIn: spec }, 'explore'));
+  const timeoutMs = timeoutMsOf(options.timeout);
+  const original = await cluster.snapshot();
+  stack.defer(async () => await cluster.restore(original));
+  const snapshot =
+    standIn === undefined
+      ? original
+      : await startingPoint(cluster, { context, proxy, standIn, control: callbacks.control, timeoutMs });
+  const journal = new Journal(snapshot);
+  stack.use(cluster.feed.subscribe((write) => journal.record(write)));
+  const comparison = new Comparison(
+    (key) => journal.initial(key),
+    [...(options.ignore ?? []), ...((await standIn?.ownObjects()) ?? [])],
+  );
+  const base: RunOptions = {
+    context,
+    cluster,
+    proxy,
+    standIn,
+    snapshot,
+    journal,
+    comparison,
+    control: callbacks.control,
+    scenario: async () => await invoke(callbacks.scenario),
+    abortScenario: (reason) => void invoke(callbacks.abortScenario, reason).catch(() => undefined),
+    invariant: async () => await invoke(callbacks.invariant),
+    timeoutMs,
+    patienceMs: timeoutMsOf(options.patience ?? DEFAULT_PATIENCE_MS),
+    names: options.names,
+    isPatient: options.patience !== undefined,
+    finalEndings: new Set([WATCH_ENDING]),
+  };
+  const reference = await learn(base);
+  const plan = planOf(reference, options);
+  const running = stack.move();
+  context.exploration = {
+    async runTrials(faults) {
+      const result = await runTrials(base, reference, faults, options.replay !== undefined);
+      return { ...result, elapsedMs: performance.now() - startMs };
+    },
+    end: async () => await running.disposeAsync(),
+  };
+  const { time, ...counts } = options.budget ?? {};
+  return {
+    ...plan,
+    missedScenario: reference.missedScenario,
+    ignored: [...comparison.learned],
+    warnings: [...(standIn?.warnings ?? []), ...reference.warnings],
+    budget: { ...counts, timeMs: time === undefined ? undefined : timeoutMsOf(time) },
+    elapsedMs: performance.now() - startMs,
+  };
+}
+
+export const explorationCalls = {
+  beginExploration,
+  runTrials: async ({ exploration }: ExplorerContext, faults: readonly Fault[]): Promise<RunResult> =>
+    await (exploration?.runTrials ?? assert.fail('no exploration is running'))(faults),
+  /** Restores the cluster. */
+  endExploration: async ({ exploration }: ExplorerContext): Promise<void> => await exploration?.end?.(),
+};

@@ -1,0 +1,307 @@
+/** Derives the trials from the calls of a fault-free run, merges the equivalent ones, and orders them. */
+import { createHash } from 'node:crypto';
+import type { Fault, FaultType } from '@naru/testing-core';
+import { isEvent, isIncidental, isRead, isWrite, matches, type Call } from '../faults/fault.ts';
+import { distinctReads, informerLists } from './distinct-reads.ts';
+
+export interface PlanOptions {
+  readonly calls: readonly Call[];
+  /** Whether an object has this name in every run. */
+  readonly isStable: (name: string) => boolean;
+  readonly types: readonly FaultType[];
+  readonly seed: number;
+  readonly targets?: readonly string[] | undefined;
+  /** As `2/4`. */
+  readonly shard?: string | undefined;
+}
+
+export interface Plan {
+  readonly faults: readonly Fault[];
+  readonly omitted: readonly { readonly reason: 'targets' | 'shard'; readonly replay: Fault }[];
+  readonly merged: number;
+}
+
+/** From the faults that find most bugs to those that find fewest. */
+const ranks = ['crash or stale state', 'create or delete', 'change', 'status', 'repetition'] as const;
+
+interface Candidate {
+  readonly fault: Fault;
+  readonly rank: (typeof ranks)[number];
+  /** Faults of one type and code are equivalent if they share this. Undefined for one that has no equivalent. */
+  readonly like?: string | undefined;
+}
+
+const hashOf = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex');
+const isStatus = ({ subresource }: Call): boolean => subresource === 'status';
+const isSameObject = (a: Call, b: Call): boolean => a.kind === b.kind && a.name === b.name;
+
+/** Writes whose names differ only in an ordinal probably come from one loop. */
+const loopOf = ({ effect, kind, name }: Call): string =>
+  [effect, kind, ...name.split('-').filter((part) => Number.isNaN(Number(part)))].join(' ');
+
+class Planner {
+  readonly #calls: readonly Call[];
+  readonly #isStable: PlanOptions['isStable'];
+  /** The writes that have changed something. */
+  readonly #changes: readonly Call[];
+  readonly #changesBySite: ReadonlyMap<string, readonly Call[]>;
+  readonly #changesByLoop: ReadonlyMap<string, readonly Call[]>;
+  readonly #changesByStep: ReadonlyMap<number, readonly Call[]>;
+  readonly #changesByRevision: ReadonlyMap<number | undefined, Call>;
+  readonly #informerLists: ReadonlySet<Call>;
+  /** By request, the reads that get a trial. */
+  readonly #distinctReads = new Map<string, readonly Call[]>();
+  readonly #steps: readonly number[];
+  readonly #acceptsStale: boolean;
+  /** The events with which the user, and not the operator, has begun a step. There is one for each object. */
+  readonly #causes: readonly Call[];
+  /** By kind, the steps in which an object is deleted or changes more than once. */
+  readonly #hidingSteps = new Map<string, number[]>();
+
+  constructor({ calls, isStable }: PlanOptions) {
+    this.#calls = calls.filter(({ kind }) => !isIncidental(kind));
+    this.#isStable = isStable;
+    this.#changes = this.#calls.filter(({ effect }) => effect !== undefined);
+    this.#changesBySite = Map.groupBy(this.#changes, (each) => this.#siteOf(each));
+    this.#changesByLoop = Map.groupBy(this.#changes, loopOf);
+    this.#changesByStep = Map.groupBy(this.#changes, ({ step }) => step);
+    this.#changesByRevision = new Map(this.#changes.map((each) => [each.revision, each]));
+    this.#informerLists = informerLists(this.#calls);
+    const reads = this.#calls.filter((each) => isRead(each) && !this.#informerLists.has(each));
+    for (const [request, repetitions] of Map.groupBy(reads, (each) => this.#requestOf(each)))
+      this.#distinctReads.set(request, distinctReads(repetitions));
+    const byStep = Map.groupBy(this.#calls, ({ step }) => step);
+    this.#steps = [...byStep.keys()];
+    this.#acceptsStale = calls.some(({ acceptsStale }) => acceptsStale);
+    const histories = Map.groupBy(this.#calls.filter(isEvent), ({ step, kind, name }) => `${step} ${kind}/${name}`);
+    for (const { length, 0: first } of histories.values())
+      if (first !== undefined && (length > 1 || first.verb === 'DELETED'))
+        this.#hidingSteps.set(first.kind, [...new Set(this.#hidingSteps.get(first.kind)).add(first.step)]);
+    this.#causes = [...byStep.values()].flatMap((step) => {
+      const reaction = step.findIndex(({ effect }) => effect !== undefined);
+      const events = step.slice(0, reaction === -1 ? undefined : reaction).filter(isEvent);
+      return Array.from(Map.groupBy(events, ({ kind, name }) => `${kind}/${name}`).values()).flatMap(
+        (each) => each[0] ?? [],
+      );
+    });
+  }
+
+  /** Each fault at each call, with its position. */
+  *candidates(): Generator<Candidate> {
+    const counts = new Map<string, number>();
+    const count = (call: Call, trigger: object): number => {
+      // A target with `*` matches the calls with a stable name too.
+      const keys = new Set(['*', call.name].map((name) => JSON.stringify([trigger, call.step, targetOf(call, name)])));
+      for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
+      return counts.get(JSON.stringify([trigger, call.step, this.#targetOf(call)])) ?? 1;
+    };
+    for (const call of this.#calls) {
+      const any = count(call, { verb: isEvent(call) ? undefined : call.verb });
+      const special = call.isConditional || call.verb === 'DELETED' ? count(call, { only: call.verb }) : any;
+      const found = isEvent(call) ? this.#atEvent(call) : isWrite(call) ? this.#atWrite(call) : this.#atRead(call);
+      for (const { fault, rank, like } of found) {
+        const occurrence = fault.code === 409 || fault.event !== undefined ? special : any;
+        yield { fault: { ...fault, target: this.#targetOf(call), step: call.step, occurrence }, rank, like };
+      }
+    }
+  }
+
+  #targetOf(call: Call): string {
+    return targetOf(call, this.#isStable(call.name) ? call.name : '*');
+  }
+
+  /** Requests with the same verb and target probably come from one place in the operator's code. */
+  #siteOf(call: Call): string {
+    return `${call.verb} ${this.#targetOf(call)}`;
+  }
+
+  #requestOf(call: Call): string {
+    return `${call.step} ${this.#siteOf(call)} ${call.scope}`;
+  }
+
+  *#atRead(call: Call): Generator<Candidate> {
+    if (!isRead(call)) return;
+    const fault = { type: 'fail-read', verb: call.verb as Fault['verb'] } as const;
+    const request = this.#requestOf(call);
+    const index = this.#distinctReads.get(request)?.indexOf(call) ?? -1;
+    // One library lists for all of the operator's informers.
+    if (this.#informerLists.has(call)) yield { fault, rank: 'repetition', like: 'informer' };
+    else yield { fault, rank: index > 1 ? 'status' : 'change', like: `${request} ${Math.max(index, 0)}` };
+  }
+
+  *#atWrite(call: Call): Generator<Candidate> {
+    const verb = call.verb as Fault['verb'];
+    const site = this.#siteOf(call);
+    const atSite = this.#changesBySite.get(site) ?? [];
+    const inStep = atSite.filter(({ step }) => step === call.step);
+    const rank = this.#rankOf(call, inStep);
+    // A write that changes nothing is like any other from its site, and so is a status update that the next one overwrites.
+    const isRedundant = call.effect === undefined || (isStatus(call) && inStep[0] !== call && inStep.at(-1) !== call);
+    const own = `${site} ${call.step} ${inStep.indexOf(call)}`;
+    const first = atSite[0] === undefined ? site : `${site} ${atSite[0].step} 0`;
+    const like = isRedundant ? first : own;
+    const isCrashPoint = rank === 'create or delete';
+    yield {
+      fault: { type: 'restart', verb },
+      rank: isCrashPoint ? 'crash or stale state' : rank,
+      like: call.effect === undefined ? first : own,
+    };
+    yield { fault: { type: 'lose-response', verb }, rank, like };
+    // A 500 hides an answer such as "already exists". A conflict is no such answer, since it depends on timing.
+    const isNewAnswer =
+      call.effect === undefined &&
+      !(call.isConditional && call.outcome === '409') &&
+      !atSite.some(({ outcome }) => outcome === call.outcome);
+    yield { fault: { type: 'refuse', code: 500, verb }, rank, like: isNewAnswer ? `${site}: ${call.outcome}` : like };
+    if (call.isConditional) yield { fault: { type: 'refuse', code: 409, verb }, rank, like };
+    // A client library either retries a 429, or reports it like a 500.
+    yield {
+      fault: { type: 'refuse', code: 429, verb },
+      rank: isRedundant ? rank : 'status',
+      like: call.subresource === 'eviction' ? site : '',
+    };
+    yield { fault: { type: 'pause', verb }, rank: isCrashPoint ? 'change' : rank, like: isStatus(call) ? first : like };
+    if (this.#acceptsStale) yield* this.#staleLists(call, rank);
+  }
+
+  #rankOf(call: Call, inStep: readonly Call[]): Candidate['rank'] {
+    if (call.effect === undefined) return 'repetition';
+    if (inStep.find(({ effect }) => effect === call.effect) !== call) return isStatus(call) ? 'repetition' : 'status';
+    if (isStatus(call)) return 'status';
+    const isNew = call.effect !== 'update' && this.#changesByLoop.get(loopOf(call))?.[0] === call;
+    return isNew ? 'create or delete' : 'change';
+  }
+
+  /**
+   * An operator that sees the state from before a write repeats it. That does damage if a later step has undone the write, or if it
+   * creates an object with a new name. Otherwise the state from before the step's first change stands for it.
+   */
+  *#staleLists(call: Call, rank: Candidate['rank']): Generator<Candidate> {
+    const changes = this.#changesByStep.get(call.step) ?? [];
+    const isFirst = changes[0] === call;
+    // From one stale state, the operator repeats its writes up to the next one that fails with a conflict.
+    const conflicts = changes.slice(0, changes.indexOf(call)).filter(({ isConditional }) => isConditional).length;
+    const isUndone = (later: Call): boolean =>
+      later.step > call.step &&
+      isSameObject(later, call) &&
+      (later.verb === 'DELETED' || (later.effect !== undefined && !isStatus(later)));
+    const undoneIn = call.effect === undefined || isStatus(call) ? undefined : this.#calls.find(isUndone)?.step;
+    for (const restartStep of this.#steps.filter((step) => step >= call.step)) {
+      const fault = { type: 'stale-list', verb: call.verb as Fault['verb'], restartStep } as const;
+      const isDuplicate = restartStep === call.step && call.effect === 'create' && !this.#isStable(call.name);
+      const like = `${call.step} ${restartStep}`;
+      if (isFirst)
+        yield { fault, rank: restartStep > call.step && call.step > 0 ? 'crash or stale state' : 'change', like };
+      else if (isDuplicate) yield { fault, rank };
+      else if (restartStep === undoneIn && call.effect === 'delete')
+        yield { fault, rank: rank === 'create or delete' ? 'crash or stale state' : rank };
+      else if (restartStep === undoneIn) yield { fault, rank: 'change', like: `${like} ${call.effect} ${conflicts}` };
+      else yield { fault, rank: 'repetition', like };
+    }
+  }
+
+  /** A watch fault holds back all later events of its kind, so most events of a step need no trial of their own. */
+  *#atEvent(call: Call): Generator<Candidate> {
+    const { step, kind } = call;
+    const isDeletion = call.verb === 'DELETED';
+    const position = isDeletion ? ({ event: 'DELETED' } as const) : {};
+    const like = `${step} ${kind} ${isDeletion}`;
+    const write = isDeletion ? undefined : this.#changesByRevision.get(call.revision);
+    // A cache that lacks the operator's own write invites it to write again.
+    const lag = write === undefined ? like : `${step} ${this.#siteOf(write)} ${this.#isLastOfSeveral(write)}`;
+    const rank = write !== undefined && isStatus(write) ? 'status' : 'change';
+    yield { fault: { type: 'lag-watch', ...position }, rank, like: lag };
+    // An expiry differs from a lag only if it hides a state. A deletion that follows from the operator's reaction is not hidden
+    // together with the events before it.
+    const hiddenIn = this.#hidingSteps.get(kind) ?? [];
+    const isOwnDeletion =
+      isDeletion &&
+      this.#changesByStep.get(step)?.some((each) => each.effect === 'delete' && each.kind === kind) === true;
+    yield {
+      fault: { type: 'expire-watch', ...position },
+      rank: hiddenIn.includes(step) ? 'change' : 'repetition',
+      like: `${hiddenIn.includes(step) ? step : hiddenIn[0]} ${kind} ${isOwnDeletion}`,
+    };
+    if (this.#canCoalesce(call))
+      yield { fault: { type: 'expire-watch', ...position, releaseStep: step + 1 }, rank: 'create or delete' };
+  }
+
+  /** An operator that waits to see its first write of an object never makes the last one during a lag from the first. */
+  #isLastOfSeveral(write: Call): boolean {
+    const writes = (this.#changesBySite.get(this.#siteOf(write)) ?? []).filter(
+      (each) => each.step === write.step && each.name === write.name,
+    );
+    return writes.length > 1 && writes.at(-1) === write;
+  }
+
+  /** Whether the user changes an existing object in this step and the next, and the second change works without the operator. */
+  #canCoalesce(call: Call): boolean {
+    const isNext = (each: Call): boolean => each.step === call.step + 1 && isSameObject(each, call);
+    if (call.verb === 'ADDED' || !this.#causes.includes(call) || !this.#causes.some(isNext)) return false;
+    return !(this.#changesByStep.get(call.step) ?? []).some((each) => isSameObject(each, call) && !isStatus(each));
+  }
+}
+
+const targetOf = ({ kind, subresource }: Call, name: string): string =>
+  subresource === '' ? `${kind}/${name}` : `${kind}/${name}/${subresource}`;
+
+const byRank = (a: Candidate, b: Candidate): number => ranks.indexOf(a.rank) - ranks.indexOf(b.rank);
+
+/** Of equivalent faults, keeps the earliest of the best rank. */
+function merge(candidates: readonly Candidate[]): readonly Candidate[] {
+  const keyOf = (each: Candidate): unknown =>
+    each.like === undefined ? each : `${each.fault.type} ${each.fault.code} ${each.like}`;
+  return Array.from(Map.groupBy(candidates.toSorted(byRank), keyOf).values()).flatMap((each) => each[0] ?? []);
+}
+
+/** Within a rank, it alternates between the types of fault. Within a type, the earliest comes first, or a seed decides. */
+function ordered(candidates: readonly Candidate[], seed: number): readonly Fault[] {
+  const shuffled = candidates
+    .map((candidate) => ({ candidate, key: seed === 0 ? '' : hashOf([seed, candidate.fault]) }))
+    .toSorted((a, b) => a.key.localeCompare(b.key));
+  return Array.from(Map.groupBy(shuffled, ({ candidate }) => `${candidate.rank} ${candidate.fault.type}`).values())
+    .flatMap((group) => group.map(({ candidate }, turn) => ({ candidate, turn })))
+    .toSorted((a, b) => byRank(a.candidate, b.candidate) || a.turn - b.turn)
+    .map(({ candidate }) => candidate.fault);
+}
+
+function isTargeted({ target = '' }: Fault, targets: PlanOptions['targets']): boolean {
+  const parts = target.split('/');
+  return (
+    targets?.some((each) => each.split('/').every((part, i) => part === parts[i] || (i === 1 && part === '*'))) ?? true
+  );
+}
+
+/** Each shard makes its own plan, whose order and occurrences vary with timing. So those do not decide the shard. */
+function isInShard({ type, code, target, step }: Fault, shard = '1/1'): boolean {
+  const [index = 1, count = 1] = shard.split('/').map(Number);
+  return Number.parseInt(hashOf([type, code, target, step]).slice(0, 8), 16) % count === index - 1;
+}
+
+export function planTrials(options: PlanOptions): Plan {
+  const { types, targets, shard, seed } = options;
+  const all = [...new Planner(options).candidates()].filter(({ fault }) => types.includes(fault.type));
+  const { wanted = [], other = [] } = Object.groupBy(all, ({ fault }) =>
+    isTargeted(fault, targets) ? 'wanted' : 'other',
+  );
+  const faults = ordered(merge(wanted), seed);
+  const omitted = [
+    ...merge(other).map(({ fault }) => ({ reason: 'targets', replay: fault }) as const),
+    ...faults.filter((each) => !isInShard(each, shard)).map((replay) => ({ reason: 'shard', replay }) as const),
+  ];
+  const own = faults.filter((each) => isInShard(each, shard));
+  return { faults: own, omitted, merged: all.length - own.length - omitted.length };
+}
+
+/** The write that follows a fault's trigger in the same step of the fault-free run. */
+export function writeAfter(
+  fault: Fault,
+  { calls, isStable }: Pick<PlanOptions, 'calls' | 'isStable'>,
+): Call | undefined {
+  const trigger = calls.filter((each) => matches(fault, each))[(fault.occurrence ?? 1) - 1];
+  if (trigger === undefined) return undefined;
+  const next = calls
+    .slice(calls.indexOf(trigger) + 1)
+    .find((each) => each.step === trigger.step && isWrite(each) && !isIncidental(each.kind));
+  return next === undefined || next.name === '' || isStable(next.name) ? next : { ...next, name: '*' };
+}

@@ -1,0 +1,128 @@
+/** The recovery after a fault: the operator gets time to act on it, and then a held watch is released. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { isEvent, isIncidental, isWrite, targetOf, type Call } from '../faults/fault.ts';
+import type { ArmedFault } from '../faults/injector.ts';
+import type { Operator } from '../faults/operator.ts';
+import { until } from '../until.ts';
+
+/** How long the operator gets to react to a failed request. It is longer than `Retry-After`. */
+const RETRY_MS_MAX = 1500;
+/** client-go checks every 100 ms whether its caches have synced. */
+const CACHE_SYNC_MS = 100;
+/** An idle cluster may go on after a short timer, as a kubelet does when it stops a pod. */
+const CLUSTER_PAUSE_MS_MAX = 1000;
+/** An operator that makes one write this often while its watch is held back is in a loop. */
+const REPEATED_WRITES_MAX = 20;
+
+/** The operator's behavior in the fault-free run. */
+export interface Pace {
+  readonly patienceMs: number;
+  /** An operator that has been silent for this long has reacted. */
+  readonly silenceMs: number;
+  /** The kinds that it watches after its start. */
+  readonly watched: ReadonlySet<string>;
+  readonly calls: readonly Call[];
+  /** Whether an object has this name in every run. */
+  readonly isStable: (name: string) => boolean;
+  /** The results of `endingOf` after which it has been seen to do nothing new for the whole patience. */
+  readonly finalEndings: ReadonlySet<string>;
+}
+
+const isRequest = (call: Call): boolean => !isEvent(call) && !isIncidental(call.kind);
+
+/** An operator that has just opened a watch has no reason to go on. */
+export const WATCH_ENDING = 'watch';
+
+/** The operator's latest request, without the object's name. */
+export function endingOf({ injector }: Operator): string {
+  const { verb = 'watch', kind, subresource, outcome } = injector.calls.findLast(isRequest) ?? {};
+  // An operator that is ahead of its cache gets these for any object.
+  if (outcome === '404' || outcome === '409') return `${verb === 'get' ? verb : 'write'} ${outcome}`;
+  return verb === 'watch' ? WATCH_ENDING : [verb, kind, subresource, outcome].join(' ');
+}
+
+export const watchedBy = ({ injector }: Operator): ReadonlySet<string> =>
+  new Set(Array.from(injector.watches, ({ kind }) => kind));
+
+export async function untilWatching(operator: Operator, { watched, patienceMs }: Pace): Promise<void> {
+  const isWatching = (): boolean => watched.isSubsetOf(watchedBy(operator));
+  // `ready` restarts an operator that has exited during its start.
+  await until(async () => isWatching() || (await operator.ready().then(isWatching)), patienceMs);
+}
+
+export async function untilSilent(operator: Operator, { silenceMs }: Pick<Pace, 'silenceMs'>): Promise<void> {
+  const { injector } = operator;
+  const isSilent = (): boolean => injector.inFlight === 0 && performance.now() >= injector.activeMs + silenceMs;
+  // An operator that polls is never silent.
+  await until(async () => isSilent() && (await operator.ready().then(isSilent)), RETRY_MS_MAX + silenceMs);
+}
+
+/** Waits for a request after the first `count` calls, for any kind or the given one. */
+async function untilRequest({ injector }: Operator, count: number, ms: number, kind?: string): Promise<void> {
+  await until(
+    () => injector.calls.slice(count).some((call) => isRequest(call) && (kind ?? call.kind) === call.kind),
+    ms,
+  );
+}
+
+/** Waits until a watch has missed the deletions of the fault-free step, so that no terminating object is left for the next list. */
+async function untilMissed({ injector }: Operator, { step, kind }: Call, pace: Pace): Promise<void> {
+  const countIn = (calls: readonly Call[]): number =>
+    calls.filter((each) => each.verb === 'DELETED' && each.step === step && each.kind === kind).length;
+  // A deletion never comes if it follows from the operator's reaction.
+  const isOwn = pace.calls.some(
+    (each) => each.effect === 'delete' && each.step === step && each.kind === kind && each.verb !== 'delete',
+  );
+  const expected = isOwn ? 0 : countIn(pace.calls);
+  const hasMissedAll = (): boolean =>
+    countIn(injector.calls) >= expected || performance.now() >= injector.activeMs + CLUSTER_PAUSE_MS_MAX;
+  await until(hasMissedAll, pace.patienceMs);
+}
+
+function release({ injector }: Operator, armed: ArmedFault): void {
+  armed.release();
+  injector.activeMs = performance.now();
+}
+
+/** Call it once, when the cluster is idle after the fault. @param callsAtFault the number of calls when the fault happened */
+export async function recover(operator: Operator, armed: ArmedFault, pace: Pace, callsAtFault: number): Promise<void> {
+  const { injector } = operator;
+  const { fault, trigger } = armed;
+  const { type } = fault;
+  const kind = trigger?.kind;
+  if (type === 'pause') release(operator, armed);
+  await operator.ready();
+  if (type === 'restart' || type === 'stale-list') {
+    await untilWatching(operator, pace);
+    await delay(CACHE_SYNC_MS);
+  }
+  // The objects may match already, and still a retry would add a duplicate.
+  if (type === 'lose-response' && trigger?.effect === 'create' && !pace.isStable(trigger.name))
+    await untilRequest(operator, callsAtFault, pace.patienceMs, kind);
+  else if (['refuse', 'lose-response', 'fail-read'].includes(type) && !pace.finalEndings.has(endingOf(operator)))
+    await untilRequest(operator, callsAtFault, RETRY_MS_MAX);
+  const mayLackWatches = trigger?.isFailedByFault === true && (trigger.verb === 'list' || trigger.step === 0);
+  if (mayLackWatches) await untilWatching(operator, pace);
+  if (type === 'expire-watch' && trigger !== undefined) await untilMissed(operator, trigger, pace);
+  await untilSilent(operator, pace);
+  if (!armed.isHolding) return;
+  release(operator, armed);
+  // client-go waits for about a second before it lists again.
+  if (type === 'expire-watch') await untilRequest(operator, injector.calls.length, pace.patienceMs, kind);
+  await untilWatching(operator, pace);
+  await untilSilent(operator, pace);
+}
+
+/**
+ * A stale cache can keep the cluster from ever being idle: the operator creates a child for a deleted owner, and the garbage
+ * collector deletes it. That ends when the watch catches up, so it is no failure.
+ */
+export async function releaseIfLooping({ injector: { calls }, options }: Operator, armed: ArmedFault): Promise<void> {
+  const { length } = calls;
+  const isLooping = (): boolean =>
+    Map.groupBy(calls.slice(length).filter(isWrite), (call) => `${call.verb} ${targetOf(call)}`)
+      .values()
+      .some((each) => each.length >= REPEATED_WRITES_MAX);
+  await until(() => !armed.isHolding || isLooping(), options.timeoutMs);
+  if (isLooping()) armed.release();
+}
