@@ -38,7 +38,7 @@ ENTRYPOINT ["node"]
 FROM runtime AS node
 RUN apt-get update \
   && apt-get install -y --no-install-recommends \
-    ca-certificates conntrack containerd containernetworking-plugins haproxy iproute2 iptables kmod mount nftables nginx procps runc \
+    ca-certificates conntrack containerd containernetworking-plugins curl haproxy iproute2 iptables kmod mount nftables nginx procps runc \
   && rm -rf /var/lib/apt/lists/*
 COPY --from=naru /var/cache/naru /var/cache/naru
 COPY --from=naru /opt/naru /opt/naru

@@ -113,7 +113,8 @@ services:
     volumes: ['pki:/naru', 'store:/store', 'sockets:/sockets']
     dns_opt: ['timeout:1', 'attempts:1'] # Docker passes the names of stopped services to the upstream resolver.
     depends_on: [kv-1, kv-2, kv-3] # Stops before the store, so that it reports no failure during `down`.
-    healthcheck: { <<: *health, interval: 10s }
+    # It waits for the store, the API and the nodes, which start in turn and have two minutes each.
+    healthcheck: { <<: *health, interval: 10s, start_period: 6m }
 
   kv-1: { <<: *kv, command: [kv-1], volumes: ['pki:/naru:ro', 'store:/store', 'kv-1:/data'] }
   kv-2: { <<: *kv, command: [kv-2], volumes: ['pki:/naru:ro', 'store:/store', 'kv-2:/data'] }

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { outdatedNode } from '../bin/requirements.cjs';
 import { runChild, runStep, say } from './bootstrap/child.mjs';
 import { fetchedNode, fetchNode, NODE_MAJOR } from './bootstrap/fetch-node.mjs';
@@ -108,9 +108,26 @@ async function ensure(isDone, action) {
   });
 }
 
-/** @returns the exit status */
+/** The command's bundle, if it is up to date and wanted. */
+async function freshBundle() {
+  const bundler = await import('../dist/internal/bundler.mjs').catch(() => undefined);
+  return bundler?.hasFreshBundles(root) && !bundler.isSourceRequested() ? bundler.bundleOf(root, 'naru') : undefined;
+}
+
+const run = async (node, argv) => (await runChild(node, argv, { stdio: 'inherit' })).status;
+
+/** Runs the naru command, without a second process if this Node will do. */
+async function runCli(node, args) {
+  process.env.NODE_COMPILE_CACHE ??= join(root, '.cache', 'compile');
+  const entry = (await freshBundle()) ?? join(root, CLI);
+  if (node !== process.execPath) return await run(node, [entry, ...args]);
+  process.argv = [node, entry, ...args];
+  await import(pathToFileURL(entry).href);
+  return undefined;
+}
+
+/** @returns the exit status; undefined if the file runs in this process */
 async function prepareAndRun(file, args) {
-  const run = async (node, argv) => (await runChild(node, argv, { stdio: 'inherit' })).status;
   const { npm_node_execpath: npmNode = formerNode, npm_command: command, npm_lifecycle_event: event } = process.env;
   if (process.execPath === formerNode && npmNode !== formerNode) {
     // npm puts this link on the PATH, where it hides the user's Node.
@@ -120,7 +137,7 @@ async function prepareAndRun(file, args) {
   const reason = whyUnsuitable(file);
   const node = reason === undefined ? process.execPath : fetchedNode(root);
   // `npx naru` first runs `prepare` with its output hidden. The user must see where a download comes from.
-  if (!existsSync(node) && command === 'exec' && event === 'prepare') return 0;
+  if (command === 'exec' && event === 'prepare' && (!existsSync(node) || (await freshBundle()) !== undefined)) return 0;
   await ensure(
     () => existsSync(node),
     async () => {
@@ -130,17 +147,19 @@ async function prepareAndRun(file, args) {
   );
   await ensure(isInstalled, async () => await install(node));
   if (file !== GENERATOR) await ensure(isGenerated, async () => await generate(node));
+  if (file === CLI) return await runCli(node, args);
   // The tools in node_modules/.bin find Node on the PATH.
-  if (reason !== undefined && file !== CLI) process.env.PATH = [dirname(node), process.env.PATH].join(delimiter);
+  if (reason !== undefined) process.env.PATH = [dirname(node), process.env.PATH].join(delimiter);
   return await run(node, [join(root, file), ...args]);
 }
 
 /** Prepares the checkout, runs `file` (relative to the root), and takes over its exit status. */
 export async function runInCheckout(file, args) {
-  process.exitCode = await prepareAndRun(file, args).catch((error) => {
+  const status = await prepareAndRun(file, args).catch((error) => {
     say(error.message);
     return 1;
   });
+  if (status !== undefined) process.exitCode = status;
 }
 
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {

@@ -44,7 +44,7 @@ await t.test(
       patiently,
     );
     t.notMatch(await type('docker compose logs naru'), /is ready/u, 'stale Ready conditions are ignored');
-    await type('docker compose up --detach --wait');
+    await type('docker compose up --detach --wait || ! docker compose logs --timestamps --tail=20 naru >&2');
     await ready();
     t.match(await type('k $API/api/v1/namespaces/default/pods/ferry'), /"kind": ?"Pod"/u);
     await allReady(1 + 2);
@@ -61,6 +61,8 @@ await t.test('the host reaches Ingresses, NodePorts, metrics and pods, as with `
     const nodePort = await type(`kubectl get service ${name} -o 'jsonpath={.spec.ports[0].nodePort}'`);
     t.match(await answer(published(nodePort)), NGINX, `a ${kind} Service answers at its allocated port ${nodePort}`);
   }
+  t.match(await terminal(), /cannot reach a Service's EXTERNAL-IP/u);
+  t.match(await type('docker compose exec -T node-1 curl -sS localhost:10249/proxyMode'), /^(?:nf|ip)tables$/u);
   await type('kubectl create service nodeport unpublished --tcp=80 --node-port=32767');
   t.match(await eventually(async () => await type('kubectl top node node-2'), patiently), /^node-2 +\d+m/mu);
   const name = 'kubernetes.default.svc.cluster.local';

@@ -7,11 +7,19 @@ import { gzipSync } from 'node:zlib';
 import t, { containing } from '@naru/testkit/tap';
 import { pageDirOf } from '@naru/bundler';
 import { eventually, ProcessCluster } from '@naru/testkit';
+import type { Page } from 'playwright-core';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
 import { dashboardUrlIn, launchBrowser, openPage } from './browser.ts';
 import { act, button, goTo, sees, tourDashboard } from './dashboard-tour.ts';
 
 const root = join(import.meta.dirname, '..', '..');
+
+/** Whether an element of `a` is level with one of `b`. Both are measured in the same frame. */
+const sharesHeight = async (page: Page, a: string, b: string): Promise<boolean> =>
+  await page.evaluate(`{
+    const boxes = (selector) => Array.from(document.querySelectorAll(selector), (each) => each.getBoundingClientRect());
+    boxes('${a}').some((a) => boxes('${b}').some((b) => a.top < b.bottom && b.top < a.bottom));
+  }`);
 
 await using cluster = await ProcessCluster.start();
 const port = cluster.portBase + portOffsets.dashboard;
@@ -91,8 +99,15 @@ await t.test(
     for (const name of ['apiserver-1', 'apiserver-2']) await cluster.naru('kill', name);
     await sees(page.getByRole('alert'), /as of [^]*no API server is reachable/u);
     const [, leader = ''] = await sees(page.locator('.store'), /(kv-\d)\s+Leader/u);
-    await act(page, 'Kill the leader');
+    await page.setViewportSize({ width: 1366, height: 768 });
+    await button(page, 'Kill the leader').click();
+    await sees(page.locator('.command-bar'), /Equivalent command/u);
     await sees(page.locator('.incident'), new RegExp(`Failover from ${leader} to`, 'u'));
+    await page.evaluate('scrollTo(0, 0)');
+    t.notOk(await sharesHeight(page, '.command-bar', '.card'), 'the command bar covers no content');
+    const labels = '.markers :not(.marker *, :empty, :has(*))';
+    t.notOk(await sharesHeight(page, labels, '.marker'), "no marker can cover an election's label");
+    await button(page, 'Close').click();
     await page.locator('[data-process=apiserver-1]').click();
     await act(page, 'Restart');
     await sees(page.getByRole('alert'), /^$/u);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { componentMain, runProgram } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { resolveOptions, saveOptions } from '../../packages/naru/src/state/saved-options.ts';
 import { ensureShell } from '../../scripts/programs.ts';
 import { linesOf, stepsOf } from '../e2e/manual.ts';
 
@@ -16,6 +17,14 @@ const cases = {
   'up --runtime hol\t': 'up --runtime hollow',
   'up --runtime=hol\t': 'up --runtime=hollow',
   'up --runtime=hollow --deta\t': 'up --runtime=hollow --detach',
+  'up --disable ing\t': 'up --disable ingress',
+  'up --disable=ingress,met\t': 'up --disable=ingress,metrics-server',
+  'explore --faults no\t': 'explore --faults none',
+  'logs sched\t': 'logs scheduler',
+  'kill kv-l\t': 'kill kv-leader',
+  'kill kv-1 sched\t': 'kill kv-1 sched',
+  'restart --data-dir=small com\t': 'restart --data-dir=small compact',
+  'member --data-dir small replace k\t': 'member --data-dir small replace kv-1',
   'logs kv-1 --he\t': 'logs kv-1 --help',
   'restore --he\t': 'restore --help',
   'token cr\t': 'token create',
@@ -38,12 +47,14 @@ const setups = [
 ] as const;
 
 for (const [shell, flag, setup] of setups)
-  await t.test(`${shell} completes commands, flags, values and files after: ${setup}`, async (t) => {
+  await t.test(`${shell} completes commands, flags, values, names and files after: ${setup}`, async (t) => {
     const cwd = await mkdtemp(join(tmpdir(), 'naru-completion-'));
     t.teardown(async () => await rm(cwd, { recursive: true }));
-    const recorder = `#!/bin/sh\n[ -e typed ] || exec '${process.execPath}' '${naru}' "$@"\necho "$*" >> typed\n`;
+    const recorder = `#!/bin/sh\n[ -e typed ] && [ "$3" != -- ] || exec '${process.execPath}' '${naru}' "$@"\necho "$*" >> typed\n`;
     await writeFile(join(cwd, 'naru'), recorder, { mode: 0o755 });
     await writeFile(join(cwd, 'my backup.tar'), '');
+    await saveOptions(await resolveOptions(join(cwd, '.naru'), {}));
+    await saveOptions(await resolveOptions(join(cwd, 'small'), { compact: true }));
     const input = [setup, 'touch typed', ...Object.keys(cases).map((each) => `naru ${each}`), 'exit\n'].join('\n');
     const env = { HOME: cwd, TERM: 'xterm', PATH: [cwd, process.env['PATH']].join(delimiter) };
     await runProgram('script', ['-qc', `${await ensureShell(shell)} ${flag}`, '/dev/null'], { cwd, env, input });

@@ -100,7 +100,9 @@ await t.test('with --egress, a node pulls an image and its pod reaches an extern
   const flags = ['--kv=1', '--apiservers=1', '--nodes=1', '--runtime=containerd', '--egress', '--listen=0.0.0.0'];
   // These thresholds stand for a full disk.
   const fullDisk = '--extra-config=kubelet.image-gc-high-threshold=1,kubelet.image-gc-low-threshold=0';
-  await naru('up', '--detach', `--port-base=${portBase}`, ...flags, fullDisk);
+  // Default ranges would move away from the other programs' routes.
+  const ranges = [`--cluster-cidr=${network.podCidr}`, `--load-balancer-cidr=${network.loadBalancerCidr}`];
+  await naru('up', '--detach', `--port-base=${portBase}`, ...flags, ...ranges, fullDisk);
   const script = 'until wget -qO /tmp/a http://site.example/; do sleep 0.1; done; cat /tmp/a';
   await kubectl('run', 'pod', `--image=${image}`, '--restart=Never', '--', 'sh', '-c', script);
   await eventually(

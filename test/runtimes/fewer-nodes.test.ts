@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { processStartTime } from '../../packages/naru/src/process/process-table.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 
@@ -52,6 +52,31 @@ await t.test(
     await untilLines(2);
   },
 );
+
+await t.test("a deleted claim's data is deleted from a removed node, unless its volume is retained", async (t) => {
+  await using cluster = await ProcessCluster.start({ flags: ['--compact'] });
+  const { kubectl, create, restart } = commandsOf(cluster);
+  const provision = async (name: string) => {
+    const metadata = { name, annotations: { 'volume.kubernetes.io/selected-node': 'node-2' } };
+    const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
+    await create({ kind: 'PersistentVolumeClaim', metadata, spec });
+    await kubectl(`wait pvc/${name} --for=jsonpath={.status.phase}=Bound --timeout=90s`);
+    const volume = await kubectl(`get pvc/${name} -o jsonpath={.spec.volumeName}`);
+    return { volume, path: join(cluster.dataDir, 'node-2', 'local-volumes', volume) };
+  };
+  const [retained, first, later] = [await provision('retained'), await provision('first'), await provision('later')];
+  await restart('--nodes=1');
+  await kubectl(`patch pv ${retained.volume} -p {"spec":{"persistentVolumeReclaimPolicy":"Retain"}}`);
+  await kubectl(`delete pvc/retained pv/${retained.volume}`);
+  await kubectl('delete pvc first');
+  await eventually(() => !existsSync(first.path), wait);
+
+  t.match(await restart(), containing(`delete it if you do not need it: ${retained.path}\n`));
+  t.ok(existsSync(later.path));
+  await kubectl('delete pvc later');
+  await eventually(() => !existsSync(later.path), wait);
+  t.ok(existsSync(retained.path));
+});
 
 await t.test('a disruption budget holds a Node across restarts, and the Nodes of others stay', async (t) => {
   const groups = (count: number): string => `--node-group=name=gpu,count=${count}`;

@@ -18,3 +18,12 @@ export function parseGoDurationMs(text: string): number | undefined {
   for (const [, amount, unit = ''] of text.matchAll(/([\d.]+)([a-zµ]*)/gu)) ms += Number(amount) * (unitsMs[unit] ?? 0);
   return text.startsWith('-') ? -ms : ms;
 }
+
+/** Formats a non-negative duration as Go does, truncated to milliseconds: `250ms`, `1.5s`, `5m0s`. */
+export function formatGoDuration(durationMs: number): string {
+  const ms = Math.trunc(durationMs);
+  if (ms > 0 && ms < 1000) return `${ms}ms`;
+  const minutes = Math.floor(ms / 60_000);
+  const hours = Math.floor(minutes / 60);
+  return `${hours > 0 ? `${hours}h` : ''}${minutes > 0 ? `${minutes % 60}m` : ''}${(ms % 60_000) / 1000}s`;
+}

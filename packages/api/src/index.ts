@@ -31,7 +31,7 @@ export * from './share-json.ts';
 export * from './addons.ts';
 export * from './load-balancer-pool.ts';
 export { applyConfiguration, newTypedPatchError } from './managed-fields/apply.ts';
-export { parseGoDurationMs } from './go-duration.ts';
+export { formatGoDuration, parseGoDurationMs } from './go-duration.ts';
 export { isFieldOwned } from './managed-fields/scale.ts';
 export { mergeConfiguration } from './managed-fields/merge-configuration.ts';
 export type { VersionRequest, Versioned } from './managed-fields/changes.ts';

@@ -99,6 +99,8 @@ export function cidrCovers(outer: Cidr, inner: Cidr): boolean {
   return inner.prefixLength >= outer.prefixLength && cidrContains(outer, inner);
 }
 
+export const cidrsOverlap = (a: Cidr, b: Cidr): boolean => cidrContains(a, b) || cidrContains(b, a);
+
 /** The address at `offset` from the network address, as text. */
 export const addressAt = (cidr: Cidr, offset: bigint | number): string =>
   formatIp({ family: cidr.family, number: maskedCidr(cidr).number + BigInt(offset) });

@@ -75,6 +75,10 @@ export function volumeMatchesNode({ spec }: PersistentVolume, node: Node): boole
   return required === undefined || required.nodeSelectorTerms.some((term) => nodeSelectorTermMatches(term, node));
 }
 
+/** Whether naru's own provisioner has created the volume. */
+export const isLocalVolume = ({ metadata }: PersistentVolume): boolean =>
+  metadata.annotations?.[volumeAnnotations.provisionedBy] === LOCAL_PROVISIONER;
+
 export function hasVolumeMode({ spec }: PersistentVolume, claim: PersistentVolumeClaim): boolean {
   return (spec?.volumeMode ?? 'Filesystem') === (claim.spec?.volumeMode ?? 'Filesystem');
 }

@@ -71,6 +71,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly admissionConfig: AdmissionConfig | undefined;
   /** Whether containers may be privileged. Default: true. */
   readonly allowsPrivileged?: boolean;
+  /** How to get nodes that run images, for the warnings about the process runtime. */
+  readonly imageAdvice?: string | undefined;
   readonly serviceClusterIpRange: string;
   /** Loopback ranges that endpoints may use. If empty, they derive from `serviceClusterIpRange`. */
   readonly allowedLoopbackCidrs?: readonly string[];

@@ -186,6 +186,10 @@ export const apiserverFlags = {
     default: '',
     description: 'AdmissionConfiguration file with the settings of PodSecurity and EventRateLimit.',
   },
+  'image-advice': {
+    type: 'string',
+    description: 'How to get nodes that run images. The plugin ProcessRuntimeWarnings adds this text to its warnings.',
+  },
   'service-cluster-ip-range': {
     type: 'string',
     default: '10.0.0.0/24',
@@ -451,6 +455,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     enabledGates: defaultEnabledGates.filter((name) => gates.get(name) !== false),
     admissionConfig: admissionFile === '' ? undefined : await readAdmissionConfig(admissionFile),
     allowsPrivileged: flags['allow-privileged'],
+    imageAdvice: flags['image-advice'] || undefined,
     serviceClusterIpRange: flags['service-cluster-ip-range'],
     allowedLoopbackCidrs: allowedLoopbackCidrsOf(flags),
     serviceNodePortRange: flags['service-node-port-range'],

@@ -13,13 +13,18 @@ export interface SubresourceOptions extends NamespaceOptions {
   readonly subresource?: string;
 }
 
-export interface PatchOptions extends SubresourceOptions {
+export interface WriteOptions extends NamespaceOptions {
+  /** How the server treats unknown and duplicate fields. Default: `Warn`. */
+  readonly fieldValidation?: 'Ignore' | 'Warn' | 'Strict';
+  /** Runs admission and validation, but stores nothing. */
+  readonly dryRun?: 'All';
+}
+
+export interface PatchOptions extends SubresourceOptions, WriteOptions {
   /** The field manager's name; required for the patch type `apply`. */
   readonly fieldManager?: string;
   /** For `apply`: takes ownership of conflicting fields from other managers. */
   readonly force?: boolean;
-  /** How the server treats unknown and duplicate fields. Default: `Warn`. */
-  readonly fieldValidation?: 'Ignore' | 'Warn' | 'Strict';
 }
 
 export interface ListOptions extends NamespaceOptions {
@@ -68,7 +73,7 @@ export interface Client {
   list<T extends KubeObject>(resource: Resource<T>, options?: ListOptions): Promise<KubeList<Stored<T>>>;
   /** Runs one watch request until the server closes it. An ERROR event is thrown as a StatusError; after a 410, relist. */
   watch<T extends KubeObject>(resource: Resource<T>, options?: WatchOptions): AsyncIterable<WatchEvent<T>>;
-  create<T extends KubeObject>(resource: Resource<T>, object: T, options?: NamespaceOptions): Promise<Stored<T>>;
+  create<T extends KubeObject>(resource: Resource<T>, object: T, options?: WriteOptions): Promise<Stored<T>>;
   /** POSTs to a subresource such as `binding` or `eviction`, whose body has its own kind. */
   createSubresource<T extends KubeObject>(
     resource: Resource<T>,
@@ -78,7 +83,11 @@ export interface Client {
     options?: NamespaceOptions,
   ): Promise<KubeObject>;
   /** Replaces the object with a PUT. Its resourceVersion, if set, must match the stored one. */
-  update<T extends KubeObject>(resource: Resource<T>, object: T, options?: SubresourceOptions): Promise<Stored<T>>;
+  update<T extends KubeObject>(
+    resource: Resource<T>,
+    object: T,
+    options?: SubresourceOptions & WriteOptions,
+  ): Promise<Stored<T>>;
   patch<T extends KubeObject>(
     resource: Resource<T>,
     name: string,

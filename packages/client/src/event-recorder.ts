@@ -44,7 +44,7 @@ const LRU_ENTRIES_MAX = 4096;
 /** Similar events are aggregated once they have this many distinct messages within the interval, as upstream. */
 const SIMILAR_MAX = 10;
 const SIMILAR_INTERVAL_MS = 600_000;
-/** Rate limit per source and object, as upstream: a burst of 25, then one event every five minutes. */
+/** Rate limit per source, object and event type, as upstream: a burst of 25, then one event every five minutes. */
 const BURST = 25;
 const REFILL_MS = 300_000;
 const TRIES_MAX = 3;
@@ -242,7 +242,7 @@ export class EventRecorder implements AsyncDisposable {
   }
 
   #takeToken(event: CoreEvent): boolean {
-    const key = sourceKey(event);
+    const key = `${sourceKey(event)}${event.type}`;
     const nowMs = this.#clock.monotonic();
     const bucket = this.#tokens.get(key) ?? { tokens: BURST, atMs: nowMs };
     const tokens = Math.min(BURST, bucket.tokens + (nowMs - bucket.atMs) / REFILL_MS);

@@ -41,6 +41,7 @@ import type {
   SubresourceOptions,
   WatchEvent,
   WatchOptions,
+  WriteOptions,
 } from './client.ts';
 import { parseList } from './list-parser.ts';
 import { MeasuredDispatcher } from './measured-dispatcher.ts';
@@ -274,13 +275,13 @@ export class RestClient implements Client, AsyncDisposable {
     }
   }
 
-  async create<T extends KubeObject>(
-    resource: Resource<T>,
-    object: T,
-    options: NamespaceOptions = {},
-  ): Promise<Stored<T>> {
+  async create<T extends KubeObject>(resource: Resource<T>, object: T, options: WriteOptions = {}): Promise<Stored<T>> {
     const namespace = options.namespace ?? object.metadata.namespace;
-    return (await this.#call('POST', pathOf(resource, { namespace }), { ...options, body: object })) as Stored<T>;
+    const query = queryOf({ fieldValidation: options.fieldValidation, dryRun: options.dryRun });
+    return (await this.#call('POST', `${pathOf(resource, { namespace })}${query}`, {
+      ...options,
+      body: object,
+    })) as Stored<T>;
   }
 
   async createSubresource<T extends KubeObject>(
@@ -297,7 +298,7 @@ export class RestClient implements Client, AsyncDisposable {
   async update<T extends KubeObject>(
     resource: Resource<T>,
     object: T,
-    options: SubresourceOptions = {},
+    options: SubresourceOptions & WriteOptions = {},
   ): Promise<Stored<T>> {
     const { name, namespace } = object.metadata;
     const path = pathOf(resource, {
@@ -305,7 +306,8 @@ export class RestClient implements Client, AsyncDisposable {
       name: name ?? '',
       subresource: options.subresource,
     });
-    return (await this.#call('PUT', path, { ...options, body: object })) as Stored<T>;
+    const query = queryOf({ fieldValidation: options.fieldValidation, dryRun: options.dryRun });
+    return (await this.#call('PUT', `${path}${query}`, { ...options, body: object })) as Stored<T>;
   }
 
   async patch<T extends KubeObject>(
@@ -320,6 +322,7 @@ export class RestClient implements Client, AsyncDisposable {
       fieldManager: options.fieldManager,
       force: options.force,
       fieldValidation: options.fieldValidation,
+      dryRun: options.dryRun,
     });
     return (await this.#call('PATCH', `${path}${query}`, {
       ...options,

@@ -94,8 +94,11 @@ await t.test('EventRecorder', async (t) => {
     t.equal(found.length, 10);
     t.match(found.at(-1), { message: '(combined from similar events): failure 24', count: 16 });
     t.equal(recording.dropped, 15);
+    recording.event(pod, { type: 'Normal', reason: 'Started', message: '' });
+    await recording.flushed();
+    t.match(await stored(), [{ reason: 'Started' }], 'each type has its own limit');
     await clock.advance(300_000);
-    recording.event(pod, { type: 'Normal', reason: 'Recovered', message: '' });
+    recording.event(pod, { type: 'Warning', reason: 'Recovered', message: '' });
     await recording.flushed();
     t.equal((await stored()).length, 1, 'the rate limit recovers');
   });

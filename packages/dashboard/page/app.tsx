@@ -145,6 +145,9 @@ export function App(): JSX.Element {
             </a>
           ))}
         </nav>
+        <div role="status">
+          {outcome !== undefined && <CommandBar outcome={outcome} onClose={() => setOutcome(undefined)} />}
+        </div>
         <div class="actions">
           <StateBadge state={connectionStates[connection]} text={t.connection[connection]} />
           <button
@@ -168,9 +171,6 @@ export function App(): JSX.Element {
       </div>
       <main class={freshness}>{cluster !== undefined && <CurrentView {...route} cluster={cluster} />}</main>
       {cluster !== undefined && selection !== undefined && <DetailsPanel selection={selection} cluster={cluster} />}
-      <div role="status">
-        {outcome !== undefined && <CommandBar outcome={outcome} onClose={() => setOutcome(undefined)} />}
-      </div>
     </PageContext.Provider>
   );
 }

@@ -45,6 +45,7 @@ export function TimelineChart({ timeline, zeroMs, zeroLabel = '0', milestones = 
   const shareOf = (ms: number): number => Math.max(0, ms - timeline.fromMs) / (timeline.toMs - timeline.fromMs);
   const widthOf = ({ fromMs, toMs }: Interval): number => shareOf(toMs) - shareOf(fromMs);
   const place = (span: Interval) => ({ left: percent(shareOf(span.fromMs)), width: percent(widthOf(span)) });
+  const elections = electionsOf(milestones);
   const rowEnds: number[] = [];
   const markers = milestones.map(({ atMs, kind }) => {
     const share = shareOf(atMs);
@@ -59,9 +60,9 @@ export function TimelineChart({ timeline, zeroMs, zeroLabel = '0', milestones = 
   return (
     <div class="timeline" style={{ '--marker-rows': rowEnds.length }}>
       <div class="markers" aria-hidden="true">
-        {electionsOf(milestones).map((span) => (
+        {elections.map((span) => (
           <span key={span.fromMs} class="election-span" style={place(span)}>
-            {widthOf(span) > LABEL_WIDTH_MIN / 2 && t.election}
+            {(elections.length === 1 || widthOf(span) > LABEL_WIDTH_MIN / 2) && <b>{t.election}</b>}
           </span>
         ))}
         {markers.map(({ kind, share, row }, i) => (

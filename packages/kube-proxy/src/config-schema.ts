@@ -7,7 +7,6 @@ export const unused = {
   '': [
     'featureGates',
     'logging',
-    'metricsBindAddress',
     'bindAddressHardFail',
     'enableProfiling',
     'showHiddenMetricsForVersion',
@@ -51,6 +50,7 @@ export const configSchema = named(
     hostnameOverride: string,
     bindAddress: string,
     healthzBindAddress: string,
+    metricsBindAddress: string,
     mode: string,
     iptables: object({ ...ignored(unused.iptables), ...masquerade, localhostNodePorts: boolean, syncPeriod: duration }),
     nftables: object({ ...ignored(unused.nftables), ...masquerade, syncPeriod: duration }),

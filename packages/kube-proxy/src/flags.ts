@@ -182,6 +182,11 @@ export const flags = {
     default: '0.0.0.0:10256',
     description: 'HOST:PORT on which to serve /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
+  'metrics-bind-address': {
+    type: 'string',
+    default: '',
+    description: 'HOST:PORT on which to serve /metrics and /proxyMode, usually 127.0.0.1:10249; empty disables it.',
+  },
   ...featureGateFlags,
 } as const satisfies FlagTable;
 
@@ -262,6 +267,7 @@ export async function toOptions(given: FlagValues<typeof flags>, environment: En
     replacesPid: values['replaces-pid'],
     syncPeriodMs: values[values['proxy-mode'] === 'ipvs' ? 'ipvs-sync-period' : 'iptables-sync-period'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),
+    metrics: parseBindAddress(values, 'metrics-bind-address'),
     mode: {
       kind: proxyModes.find((each) => each === values['proxy-mode']) ?? DEFAULT_PROXY_MODE,
       clusterCIDR: parseClusterCIDR(values['cluster-cidr'] ?? []),

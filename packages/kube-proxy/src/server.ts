@@ -15,7 +15,7 @@ import {
   type Component,
   type Environment,
 } from '@naru/component';
-import { allowPortCommand, announcementTag, lowestBindablePort, writeNetworkPolicyState } from '@naru/node';
+import { announcementTag, lowestBindablePort, writeNetworkPolicyState } from '@naru/node';
 import { Registry } from 'prom-client';
 import { Announcer, type AnnounceOptions } from './announcer/announcer.ts';
 import { LanHost } from './announcer/lan-host.ts';
@@ -38,6 +38,7 @@ import { proxiedServices, Proxier, type ProxyMode } from './proxier.ts';
 import { ProxyHealth } from './proxy-health.ts';
 import { ServiceHealth } from './service-health.ts';
 import { ServiceWarnings } from './service-warnings.ts';
+import { explainBindFailure, isHarmlessBindFailure } from './userspace/bind-failure.ts';
 import { portsOf } from './userspace/node-port-claim.ts';
 import { UserspaceProxier } from './userspace/userspace-proxier.ts';
 
@@ -95,6 +96,8 @@ export interface ProxyOptions {
   readonly announce?: AnnounceOptions | undefined;
   /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: { readonly host: string; readonly port: number } | undefined;
+  /** Address of /proxyMode, which also serves the metrics. */
+  readonly metrics?: ProxyOptions['healthz'];
 }
 
 /** Starts kube-proxy. Resolves before the informers have synced. */
@@ -129,9 +132,10 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
       onBindFailure(owner, plan, error) {
         const { namespace, name } = splitKey(owner);
         const service = proxiedServices(informers).get(namespace, name);
-        if (service === undefined) return;
+        const lowestPort = lowestBindablePort();
+        if (service === undefined || isHarmlessBindFailure(service, error, plan.port, lowestPort)) return;
         const what = `"${plan.kind} for ${plan.servicePort}"`;
-        const message = `can't open port ${what} (${formatHostPort({ host: plan.address, port: plan.port })}/${plan.protocol.toLowerCase()}), skipping it: ${explainBindFailure(error, plan.port, lowestBindablePort())}`;
+        const message = `can't open port ${what} (${formatHostPort({ host: plan.address, port: plan.port })}/${plan.protocol.toLowerCase()}), skipping it: ${explainBindFailure(error, plan.port, lowestPort)}`;
         recorder.event(service, { type: 'Warning', reason: 'FailedToOpenPort', message });
       },
     });
@@ -240,6 +244,12 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
     });
     await cleanup.use(server).start();
   }
+  if (options.metrics !== undefined) {
+    const routes = { '/proxyMode': () => ({ status: 200, type: 'text/plain; charset=utf-8', body: kind }) };
+    const server = cleanup.use(new HealthServer({ ...options.metrics, reusePort: true, logger, registry, routes }));
+    // As upstream, Services keep working without this port.
+    await server.start().catch((error: unknown) => logger.error({ err: error }, 'failed to start the metrics server'));
+  }
   signal.throwIfAborted();
   const started = cleanup.move();
   return {
@@ -250,18 +260,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
 }
 
 /** The userspace mode binds with SO_REUSEPORT, so it could take these ports from their owners. */
-function reservedPortsOf({ reservedPorts = [], api, healthz }: ProxyOptions): readonly number[] {
+function reservedPortsOf({ reservedPorts = [], api, healthz, metrics }: ProxyOptions): readonly number[] {
   // A URL without a port yields 0, which no Service has. Its 443 is more likely a remote API's than this host's.
-  return [...reservedPorts, Number(URL.parse(api.server)?.port), healthz?.port ?? 0];
-}
-
-/** Why a Service's address could not be bound, and the remedy. `lowestPort` is the lowest that this process may bind. */
-export function explainBindFailure(error: NodeJS.ErrnoException, port: number, lowestPort: number): string {
-  if (error.code === 'EACCES' && port < lowestPort)
-    return `${error.message}. Ports below ${lowestPort} need root: give the Service a port of ${lowestPort} or above, or run \`${allowPortCommand(port)}\`; kube-proxy retries`;
-  if (error.code === 'EADDRINUSE')
-    return `${error.message}. Stop the process that uses the port, or change the Service's port; kube-proxy retries`;
-  if (error.code === 'EADDRNOTAVAIL')
-    return `${error.message}. The userspace mode serves only local addresses: add the address to this node, or use --proxy-mode=nftables`;
-  return error.message;
+  return [...reservedPorts, Number(URL.parse(api.server)?.port), healthz?.port ?? 0, metrics?.port ?? 0];
 }

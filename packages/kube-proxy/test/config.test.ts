@@ -12,6 +12,7 @@ clientConnection: { kubeconfig: /etc/kubeconfig }
 hostnameOverride: node-1
 bindAddress: 192.0.2.1
 healthzBindAddress: 127.0.0.1
+metricsBindAddress: 127.0.0.2
 clusterCIDR: 10.244.0.0/16,fd00:244::/32
 nodePortAddresses: [192.0.2.0/24]
 iptables: { masqueradeAll: true, masqueradeBit: 10, localhostNodePorts: false, syncPeriod: 5s }
@@ -25,6 +26,7 @@ ipvs: { syncPeriod: 1m, scheduler: lc, excludeCIDRs: [203.0.113.0/24], strictARP
     'hostname-override': 'node-1',
     'bind-address': '192.0.2.1',
     'healthz-bind-address': '127.0.0.1:10256',
+    'metrics-bind-address': '127.0.0.2:10249',
     'nodeport-addresses': ['192.0.2.0/24'],
     'cluster-cidr': ['10.244.0.0/16', 'fd00:244::/32'],
     'proxy-mode': 'ipvs',

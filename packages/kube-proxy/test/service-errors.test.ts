@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { endpointSlices, events, services, type Service } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer, freePort, freePorts, settle, testEnvironment } from '@naru/testkit';
@@ -209,4 +210,17 @@ await t.test('whatever Services and EndpointSlices are stored, a neighbour is se
     [],
     'no Service needed the error boundary',
   );
+});
+
+await t.test('the metrics port serves /proxyMode, and Services work even if it cannot be bound', async (t) => {
+  const port = await freePort();
+  await startCluster(t, { metrics: { host: nodeIP, port } });
+  const socket = connect({ host: nodeIP, port });
+  socket.write('GET /proxyMode HTTP/1.0\r\n\r\n');
+  t.match(await text(socket), /^HTTP\/1\.1 200 .*\r\nuserspace$/su);
+  await using taken = createServer().listen({ host: otherIP, port });
+  await once(taken, 'listening');
+  const cluster = await startCluster(t, { metrics: { host: otherIP, port } });
+  await cluster.add('web', { clusterIP, clusterIPs: [clusterIP] }, await serve(t, 'web'));
+  await assertAnswers(clusterIP, 'web');
 });

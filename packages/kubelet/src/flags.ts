@@ -155,6 +155,11 @@ export const flags = {
     default: false,
     description: 'Exclude imported, tagged images from garbage collection, because they may not be in any registry.',
   },
+  'image-advice': {
+    type: 'string',
+    description:
+      'Text to add to the error for an image that the process runtime cannot run, or whose registry is unreachable.',
+  },
   'image-gc-low-threshold': {
     type: 'integer',
     default: 80,
@@ -459,6 +464,7 @@ function imageOptions(values: Values) {
       keepsImported: values['keep-imported-images'],
       minAgeMs: values['minimum-image-ttl-duration'],
     },
+    imageAdvice: values['image-advice'] || undefined,
     podInfraContainerImage: values['pod-infra-container-image'],
     networkPolicyStateFile: values['network-policy-state-file'] || undefined,
   };

@@ -78,6 +78,8 @@ export interface KubeletOptions extends SharedRuntimeOptions, SharedHostOptions 
   readonly client: Client;
   /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
   readonly heartbeatClient: Client;
+  /** `--image-advice`. */
+  readonly imageAdvice?: string | undefined;
   /** Replaces the kubelet's own watches and server. */
   readonly shared?: SharedParts;
   /** The registry behind /metrics. Default: a new one. */

@@ -452,6 +452,7 @@ export interface RuntimeService extends AsyncDisposable {
 export interface Image {
   /** The value for `ContainerConfig.imageRef`. */
   readonly id: string;
+  readonly sizeBytes?: number;
   /** The image's default user: `uid` if it is numeric, otherwise `username`. */
   readonly uid?: number;
   readonly username?: string;

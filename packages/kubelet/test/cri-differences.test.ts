@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers';
 import { silentLogger, systemClock, type Clock } from '@naru/component';
 import { eventually, FastForwardClock } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
+import { GrpcStatusError } from '../src/errors.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { LogManager } from '../src/log/log-manager.ts';
 import { readLog, type LogOptions } from '../src/log/log-reader.ts';
@@ -238,4 +239,15 @@ await t.test('a pull names the pod’s sandbox', async (t) => {
   const sandbox = { metadata: { namespace: 'signed' } } as PodSandboxConfig;
   await new CriImages(client).pullImage('app:1', undefined, sandbox);
   t.match(requests, [{ image: { image: 'app:1' }, sandboxConfig: { metadata: { namespace: 'signed' } } }]);
+});
+
+await t.test('the error of a pull has the gRPC status code, unless that is Unknown', async (t) => {
+  const statuses = [5, 2];
+  const PullImage = (): never => {
+    throw new GrpcStatusError(statuses.shift() ?? 0, 'internal', 'no image');
+  };
+  await using _server = await GrpcServer.listen(socket, { ...service, name: 'ImageService' }, { PullImage });
+  using client = new CriClient(socket);
+  for (const message of ['rpc error: code = NotFound desc = no image', 'no image'])
+    await t.rejects(new CriImages(client).pullImage('app:1'), { message });
 });

@@ -196,3 +196,46 @@ await t.test('pull secrets are decoded as upstream, and a malformed one is named
   ])
     t.throws(read(config), /^invalid image pull secret "s": (?!.*hunter2)/u, config);
 });
+
+/** The message of the last event of a pull. */
+async function pullEvent(pullImage: (clock: VirtualClock) => Promise<void>): Promise<string> {
+  const clock = new VirtualClock();
+  const puller = new ImagePuller({
+    images: {
+      imageStatus: async () => ({ id: 'sha256:1', sizeBytes: 2048 }),
+      listImages: async () => [],
+      pullImage: async () => await pullImage(clock),
+    },
+    objects: { secret: async () => undefined },
+    clock,
+    rootDir: undefined,
+    unreachableAdvice: 'ADVICE',
+  });
+  const pod = { metadata: { name: 'p', namespace: 'default', uid: 'u' }, spec: { containers: [] } };
+  let last = '';
+  await puller
+    .ensure(pod as unknown as Stored<Pod>, { name: 'nginx', policy: 'Always' }, ({ message }) => void (last = message))
+    .catch(() => undefined);
+  return last;
+}
+
+await t.test('the Pulled event has the duration and the image size', async (t) => {
+  t.equal(
+    await pullEvent(async (clock) => await clock.advance(250)),
+    'Successfully pulled image "nginx" in 250ms (250ms including waiting). Image size: 2048 bytes.',
+  );
+});
+
+await t.test('a failed pull has the advice only if its registry is unreachable', async (t) => {
+  for (const [error, advice] of [
+    ['dial tcp: lookup registry.example on [::1]:53: read: connection refused', '. ADVICE'],
+    ['dial tcp 203.0.113.1:443: connect: network is unreachable', '. ADVICE'],
+    ['dial tcp 203.0.113.1:443: i/o timeout', '. ADVICE'],
+    ['dial tcp 127.0.0.1:5000: connect: connection refused', ''],
+    ['401 Unauthorized', ''],
+  ])
+    t.equal(
+      await pullEvent(async () => await Promise.reject(new Error(error))),
+      `Failed to pull image "nginx": ${error}${advice}`,
+    );
+});

@@ -21,6 +21,23 @@ await t.test('a container that exits during a runtime query is restarted only on
   t.equal(node.status('p').containerStatuses?.[0]?.restartCount, 1);
 });
 
+await t.test('a short command with stdin is never reported as running, so that kubectl prints its log', async (t) => {
+  await using node = new TestNode();
+  node.runtime.programs['short'] = { ends: { ms: 300, exitCode: 0 } };
+  await node.start();
+  const names = ['short', 'shell', 'server'];
+  for (const name of names)
+    node.create(name, {
+      restartPolicy: 'Never',
+      containers: [{ name, image: 'host', command: ['x'], stdin: name !== 'server' }],
+    });
+  const phases = () => names.map((name) => node.status(name).phase);
+  await node.clock.advance(200);
+  t.same(phases(), ['Pending', 'Pending', 'Running']);
+  await node.clock.advance(1000);
+  t.same(phases(), ['Succeeded', 'Running', 'Running']);
+});
+
 const failing = { exec: { command: ['false'] }, periodSeconds: 1, failureThreshold: 1, initialDelaySeconds: 3 };
 const calls = (node: TestNode, what: RegExp): string[] => node.runtime.calls.filter((call) => what.test(call));
 

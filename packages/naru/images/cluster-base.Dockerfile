@@ -2,7 +2,7 @@
 FROM node:24-trixie-slim
 RUN apt-get update \
   && apt-get install -y --no-install-recommends \
-    ca-certificates conntrack containerd containernetworking-plugins haproxy iproute2 iptables kmod mount nftables nginx procps runc \
+    ca-certificates conntrack containerd containernetworking-plugins curl haproxy iproute2 iptables kmod mount nftables nginx procps runc \
   && rm -rf /var/lib/apt/lists/*
 # The package's dependencies are native, and the host's copies may be for another platform.
 COPY package.json /opt/naru/

@@ -1,4 +1,5 @@
 // The naru command: `naru up`, `naru status`, …
+import { isatty } from 'node:tty';
 import { commitOf } from '@naru/bundler';
 import { UsageError } from '@naru/component';
 import { describeFailure, MUST_NOT_SERVE_EXIT, MustNotServeError } from './base/errors.ts';
@@ -48,7 +49,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const second = new AbortController();
   const stages = stopsPods ? [stop, second] : [stop];
   let signalledAt = Number.NEGATIVE_INFINITY;
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const) {
     process.on(signal, () => {
       // One Ctrl-C can arrive twice: from the terminal, and forwarded by the wrapper that started this process.
       if (performance.now() - signalledAt <= SECOND_SIGNAL_MS) return;
@@ -58,6 +59,10 @@ async function main(argv: readonly string[]): Promise<number> {
       stage.abort();
     });
   }
+  // A closed terminal may send SIGHUP several times, so it never counts as a second signal. Node undoes the effect of nohup, which
+  // is recognized by its redirections instead.
+  const outlivesTerminal = stopsPods && ![0, 1, 2].some(isatty);
+  process.on('SIGHUP', () => outlivesTerminal || stop.abort());
   const terminal: Terminal = {
     signal: stop.signal,
     secondSignal: second.signal,

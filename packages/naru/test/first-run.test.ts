@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
-import { commandFile, imageClusterCommand, invocation, root } from '../src/base/installation.ts';
+import { commandFile, invocation, root } from '../src/base/installation.ts';
 import { runtimeNotice } from '../src/daemon/start-banner.ts';
 import { specOf } from '../src/spec/cluster-spec.ts';
 import { defaultOptions } from '../src/spec/options.ts';
@@ -36,15 +36,12 @@ await t.test('npx is suggested only where it finds this naru, and never with sud
   t.equal(invocation({ cwd: dir, env: { PATH: npmBin } }), script, 'only npm scripts have that directory on the PATH');
   t.equal(invocation({ cwd: root, env: { SUDO_USER: 'ann' } }), `sudo ${process.execPath} ${script}`);
   t.equal(invocation({ cwd: dir, env: { SUDO_USER: 'ann', PATH: bin } }), 'sudo naru');
-  t.equal(imageClusterCommand({ cwd: root, env: {} }), 'docker compose up');
-  t.equal(imageClusterCommand({ cwd: dir, env: {} }), `docker compose --project-directory ${root} up`);
 });
 
 await t.test('the banner names the runtime, and low ports only where they cannot be bound', (t) => {
   const notice = (runtime: 'process' | 'hollow' | 'containerd', lowestPort: number): string =>
-    runtimeNotice(specOf({ ...defaultOptions, dataDir: dir, runtime }), {
+    runtimeNotice(specOf({ ...defaultOptions, dataDir: dir, runtime, imageAdvice: 'run: COMMAND' }), {
       lowestPort,
-      imageCommand: 'COMMAND',
     }).join('\n');
   t.match(notice('process', 1024), /^Runtime: process\..*run: COMMAND\n.*below 1024 .*port_start=53$/su);
   t.match(notice('process', 53), /run: COMMAND$/u);

@@ -106,7 +106,7 @@ await t.test("merge and reset keep the user's entries, comments, mode and symbol
   t.notOk(existsSync(b.dataDir));
   renameSync(a.dataDir, join(home, 'moved'));
   await runCommand(['reset', '--data-dir=moved'], { cwd: home });
-  t.equal(readFileSync(config, 'utf8'), USERS_FILE.replace('work #', "'' #"));
+  t.equal(readFileSync(config, 'utf8'), USERS_FILE);
   t.ok(lstatSync(config).isSymbolicLink());
   t.equal(statSync(config).mode & 0o777, 0o640);
 });
@@ -130,6 +130,41 @@ await t.test("merge follows kubectl's rules for a KUBECONFIG list, and updates t
   t.match(JSON.parse(readFileSync(first, 'utf8')), { contexts: [{ name }] });
   t.match(await naru('kubeconfig merge', { KUBECONFIG: admin }), /take it out of KUBECONFIG/u);
   t.same(contextsIn(join(home, '.kube', 'config')), [name]);
+});
+
+await t.test('a removal restores the earlier context, and never selects that of a later file', async (t) => {
+  const fileOf = (name: string): string =>
+    encodeYaml({ contexts: [{ name, context: { cluster: name } }], 'current-context': name });
+  const home = t.testdir({ staging: fileOf('staging'), prod: fileOf('prod') });
+  const first = join(home, 'staging');
+  const env = { KUBECONFIG: 'staging:prod' };
+  const [a, b] = [await clusterIn(home, 'a'), await clusterIn(home, 'b')];
+  const select = (name: string): void => writeFileSync(first, encodeYaml({ ...read(first), 'current-context': name }));
+
+  await a.naru('kubeconfig merge --switch-context=false', env);
+  select(a.name);
+  t.match(await a.naru('kubeconfig remove', env), /no context is current; select one/u);
+  t.equal(read(first)['current-context'], a.name, 'an empty value would select prod');
+
+  for (const [earlier, reported] of [
+    ['', 'prod'],
+    ['staging', 'staging'],
+  ] as const) {
+    select(earlier);
+    await runCommand(['kubeconfig', 'merge', a.admin], { cwd: home, env });
+    t.match(await a.naru('kubeconfig remove', env), new RegExp(`the current context is ${reported}$`, 'u'));
+    t.equal(read(first)['current-context'], earlier);
+  }
+
+  await a.naru('kubeconfig merge', env);
+  select('prod');
+  t.match(await a.naru('kubeconfig remove', env), /the current context is prod$/u, 'a later choice stays');
+
+  select('staging');
+  for (const { naru } of [a, b, b]) await naru('kubeconfig merge', env);
+  await a.naru('reset');
+  t.match(await b.naru('reset'), /the current context is staging$/mu, 'a context that is gone is skipped');
+  t.equal(readFileSync(join(home, 'prod'), 'utf8'), fileOf('prod'));
 });
 
 await t.test('a cluster in Docker is merged from the copy of its credentials, and removed by a reset', async (t) => {

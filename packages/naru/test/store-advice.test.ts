@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
-import { composeCommands, describeCorruption } from '../src/store/store-advice.ts';
+import { composeCommands, describeCorruption, describeFullStore } from '../src/store/store-advice.ts';
 import type { StoreStatus } from '../src/store/store-status.ts';
 
 function adviceFor(...corrupt: readonly string[]): string | undefined {
@@ -18,3 +18,12 @@ await t.test(
     t.match(adviceFor('kv-1', 'kv-3'), /To clear it:\n {2}restore a backup$/u);
   },
 );
+
+await t.test('the advice for a full store points to the log of the member that raised the alarm', async (t) => {
+  const statuses = [
+    { member: 'kv-1', alarms: [] },
+    { member: 'kv-2', alarms: ['NOSPACE'] },
+  ] as unknown as StoreStatus[];
+  t.match(describeFullStore(statuses, composeCommands), /free disk space\.\n.*logs kv-2$/u);
+  t.equal(describeFullStore(statuses.slice(0, 1), composeCommands), undefined);
+});

@@ -104,6 +104,15 @@ await t.test('a port conflict names the port and the remedy', async (t) => {
   };
   const [node = ''] = describeCluster(mine).nodeAddresses;
   const kubelet = await listen(node, 10_250);
+  const shared = `cannot start kubelet-1: ${node}:10250 is already in use; clusters share their node addresses if their port bases are in the same hundred, or a multiple of 6200 apart. Stop the other cluster`;
+  const neighbor = describeCluster({ ...mine, portBase: mine.portBase + 50 }).processes;
+  t.equal(
+    await describePortConflict(neighbor, mine.portBase + 50),
+    `${shared}, or choose another hundred, for example --port-base ${mine.portBase + 1050}`,
+  );
+  t.equal(await describePortConflict(neighbor, undefined), shared, "an existing cluster's port base is fixed");
+  // This stands for a listener on 0.0.0.0, which would disturb other tests.
+  await listen(node.replace(/\.0\.2$/u, '.237.1'), 10_250);
   t.equal(
     await describePortConflict(describeCluster(mine).processes, mine.portBase),
     `cannot start kubelet-1: ${node}:10250 is already in use; stop the process that listens on this port, possibly on 0.0.0.0`,

@@ -65,4 +65,13 @@ export async function testImages(t: Test, cluster: ProcessCluster): Promise<void
     const events = ['get', 'events', '--field-selector=involvedObject.name=missing'];
     t.ok(await eventually(async () => (await cluster.kubectl(...events)).includes('Back-off pulling image')));
   });
+
+  await t.test('a pull that fails for lack of egress names the remedy', async (t) => {
+    await cluster.kubectl('run', 'remote', '--image=registry.invalid/app:1');
+    const message = 'jsonpath={.status.containerStatuses[0].state.waiting.message}';
+    t.match(
+      await eventually(async () => (await cluster.kubectl('get', 'pod', 'remote', '-o', message)) || false),
+      /The nodes have no egress\..* up --egress --data-dir /u,
+    );
+  });
 }

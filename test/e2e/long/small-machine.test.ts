@@ -116,7 +116,13 @@ await t.test('a full disk stops only the store, which recovers when space is fre
     await using _full = await fillDisk(disk);
     for (const name of ['a', 'b', 'c'])
       await kubectl('create', 'configmap', name, `--from-file=${blob}`).catch(() => undefined);
-    await eventually(async () => ((await control.status()).processes[0]?.restarts ?? 0) > 2, patient);
+    // The member exits, unless the last block of its log has room for the alarm.
+    await eventually(
+      async () =>
+        ((await control.status()).processes[0]?.restarts ?? 0) > 2 ||
+        (await naru('status')).output.includes('alarm NOSPACE'),
+      patient,
+    );
     t.match((await naru('status')).stderr, /^the disk of .* is full/u);
   }
   await eventually(async () => await kubectl('create', 'configmap', `after-${Date.now()}`), patient);

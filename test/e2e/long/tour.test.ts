@@ -99,7 +99,10 @@ await t.test('a fresh checkout generates its schemas, and then starts the cluste
 
 await t.test('the banner names the runtime and its limits', async (t) => {
   t.not(await type('id -u'), '0\n');
-  t.match(terminal.shown, /^Runtime: process\..*\nTo run images, .*: docker compose up$/mu);
+  t.match(
+    terminal.shown,
+    /^Runtime: process\..*\nTo run images, .*: npx naru up --runtime .* --data-dir \.naru-images$/mu,
+  );
   t.equal(/Service ports below \d+ refuse connections[^]*sysctl -w/u.test(terminal.shown), lowestPort > 53);
 });
 
@@ -151,10 +154,14 @@ await t.test('the examples answer at their ClusterIP and Ingress', async (t) => 
       ? shows(`curl -sS http://${ip}/`, /^hello from hello-/u)
       : shows('kubectl events --for service/hello', /FailedToOpenPort.*EACCES.*need root.*port_start=80/u)),
   );
+  t.notMatch(await type('kubectl get events -A --field-selector=reason=FailedToOpenPort'), /service\/kube/u);
 });
 
 await t.test('kubectl warns about images that do not run or are ignored', async (t) => {
-  t.match(await type('kubectl create deployment nginx --image=nginx'), /^Warning: container "nginx" will not start/mu);
+  t.match(
+    await type('kubectl create deployment nginx --image=nginx'),
+    /^Warning: container "nginx" will not start.*\nWarning: To run images, .* --data-dir \.naru-images$/mu,
+  );
   t.match(
     await type('kubectl run a --image=alpine --restart=Never --command -- true'),
     /^Warning: .*ignores the image "alpine"/mu,
@@ -176,7 +183,7 @@ await t.test('examples/apps can be applied to a hollow cluster', async (t) => {
 await t.test('every command of "Inject faults" works', async (t) => {
   for (const line of await commandsOf('docs/guides/cluster.md', 'Inject faults')) {
     // The guide makes `naru` an alias for this.
-    const command = `npx ${line}`;
+    const command = line.replace(/^naru\b/u, 'bin/naru.mjs');
     if (/ watch$| -f$/u.test(command)) {
       const follower = shell.open(asUser(command));
       cleanup.defer(async () => await follower.interrupt());

@@ -10,6 +10,13 @@ export async function testFirstSteps(t: Test, installation: Installation, banner
   t.match(banner, /^ready in /mu);
   t.equal(banner.includes('npx'), naru.startsWith('npx'), 'npx is suggested only in a project that has naru');
   t.match(banner, /^To run images, .*: (?:npx )?\S*naru\S* up --runtime (?:docker|containerd)/mu);
+  t.equal(
+    /^Warning: (To run images.*)/mu.exec(
+      await installation.sh('kubectl create deployment nginx --image=nginx --dry-run=server 2>&1'),
+    )?.[1],
+    /^To run images.*/mu.exec(banner)?.[0],
+    "kubectl's warning has the banner's command",
+  );
   const examples = join(packageDir, 'examples');
   const hello = await readFile(join(examples, 'hello.yaml'), 'utf8');
   await installation.apply(hello.replaceAll('30080', String(nodePortOf(portBase))));

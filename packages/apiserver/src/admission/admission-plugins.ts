@@ -49,6 +49,8 @@ interface AdmissionOptions {
   readonly allowedLoopbackCidrs?: readonly string[];
   /** `--allow-privileged`. Default true. */
   readonly allowsPrivileged?: boolean | undefined;
+  /** `--image-advice`. */
+  readonly imageAdvice?: string | undefined;
   readonly webhooks: WebhookClient;
   readonly clock: Clock;
   readonly random: () => number;
@@ -89,7 +91,7 @@ function allPlugins(options: AdmissionOptions): {
     validations: [
       { plugin: validatingPolicies({ authorizer }), isDefault: true },
       { plugin: validatingWebhooks({ client, authorizer }), isDefault: true },
-      { plugin: processRuntimeWarnings(), isDefault: true },
+      { plugin: processRuntimeWarnings(options.imageAdvice), isDefault: true },
       // Runs last, so that requests rejected by other plugins are never charged to a quota.
       { plugin: resourceQuotaPlugin(clock), isDefault: true },
     ],

@@ -4,16 +4,19 @@ import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionPlugin } from '../registry/admission.ts';
 import { hasPodTemplate, podTemplateOf } from './pod-templates.ts';
 import { isResource } from './refusal.ts';
+import { TOKEN_MOUNT_PATH } from './service-account.ts';
 
 type PodSpec = NonNullable<Pod['spec']>;
+type Container = PodSpec['containers'][number];
 
-const REMEDY = 'To run images, use `docker compose up` or `naru up --runtime containerd`';
+const DEFAULT_ADVICE = 'To run images, use container nodes; `naru doctor` shows how to start them';
 
 /**
  * Not an upstream plugin. Warns the author of a pod or workload when it may be scheduled to a node of the process runtime, which
- * cannot run its image. It never rejects a request.
+ * cannot run its image or mount its volumes at their paths. It never rejects a request.
+ * @param advice how to get nodes that run images; it follows the other warnings
  */
-export function processRuntimeWarnings(): AdmissionPlugin {
+export function processRuntimeWarnings(advice = DEFAULT_ADVICE): AdmissionPlugin {
   let cached: { readonly revision: number; readonly nodes: readonly Node[] } | undefined;
   const processNodes = (store: StoredObjects): readonly Node[] => {
     const revision = store.changedRevision(nodes);
@@ -37,7 +40,7 @@ export function processRuntimeWarnings(): AdmissionPlugin {
       const known = new Set(warningsOf(podTemplateOf(resource, oldObject)?.spec));
       const added = warningsOf(spec).filter((each) => !known.has(each));
       if (added.length === 0 || !processNodes(store).some((node) => mayRunOn(spec, node))) return;
-      for (const warning of added) attributes.warn(warning);
+      for (const warning of [...added, advice]) attributes.warn(warning);
     },
   };
 }
@@ -53,12 +56,37 @@ function mayRunOn({ nodeName = '', nodeSelector = {} }: PodSpec, { metadata }: N
 }
 
 function warningsOf(spec: PodSpec | undefined): readonly string[] {
-  return allContainers(spec).flatMap(({ name, image = '', command = [] }) => {
-    if (parseImage(image).name === HELLO_IMAGE) return [];
-    const outcome =
-      command.length === 0
-        ? `will not start on nodes that use the process runtime, which cannot run the image ${JSON.stringify(image)}`
-        : `will run its command directly on the host, without isolation: the process runtime ignores the image ${JSON.stringify(image)}`;
-    return [`container ${JSON.stringify(name)} ${outcome}. ${REMEDY}`];
-  });
+  const hostPaths = new Map(spec?.volumes?.map(({ name, hostPath }) => [name, hostPath?.path]));
+  return allContainers(spec).flatMap((container) =>
+    limitsOf(container, hostPaths).map((limit) => `container ${JSON.stringify(container.name)} ${limit}`),
+  );
+}
+
+/** @param hostPaths the paths of the pod's hostPath volumes, by name */
+function limitsOf(container: Container, hostPaths: ReadonlyMap<string, string | undefined>): readonly string[] {
+  const { image = '', command = [], args = [], stdin, volumeMounts = [] } = container;
+  const quoted = JSON.stringify(image);
+  const limits: string[] = [];
+  if (parseImage(image).name !== HELLO_IMAGE) {
+    if (command.length === 0) {
+      // Without --command, `kubectl run -- sh` sets only the arguments.
+      const hint =
+        args.length > 0 || stdin === true
+          ? '. To run a program of the host instead, set the command, as in `kubectl run ... --command -- sh`'
+          : '';
+      return [`will not start on nodes that use the process runtime, which cannot run the image ${quoted}${hint}`];
+    }
+    limits.push(
+      `will run its command directly on the host, without isolation: the process runtime ignores the image ${quoted}`,
+    );
+  }
+  const paths = volumeMounts
+    .filter(({ name, mountPath }) => mountPath !== TOKEN_MOUNT_PATH && mountPath !== hostPaths.get(name))
+    .map(({ mountPath }) => (mountPath.startsWith('/') ? mountPath : `/${mountPath}`));
+  const usesRoot = [...command, ...args].some((word) => word.includes('NARU_ROOT'));
+  if (paths.length > 0 && !usesRoot)
+    limits.push(
+      `will see the host's files at ${paths.join(', ')}: the process runtime puts its volumes at ${paths.map((path) => `$NARU_ROOT${path}`).join(', ')}`,
+    );
+  return limits;
 }

@@ -15,7 +15,7 @@ import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
 import { isResource, refuse } from './refusal.ts';
 
-const TOKEN_MOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
+export const TOKEN_MOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 const TOKEN_VOLUME_PREFIX = 'kube-api-access-';
 /** The extra seven seconds identify token requests for volumes that this plugin injected. */
 const TOKEN_EXPIRATION_SECONDS = 3607;

@@ -9,6 +9,8 @@ import type { CachedObject } from './cached-object.ts';
 const BLOCK_BYTES = 16 * 1024;
 /** An object with more metadata stays in memory and within the object quota, because controllers list all metadata at once. */
 const METADATA_SHARE_MAX = 1 / 16;
+/** The file does not grow into the last of the disk, which the store's log may need. */
+const FREE_BYTES_MIN = 16 << 20;
 const CIPHER = 'aes-256-gcm';
 
 interface LargeObjectFileOptions {
@@ -69,6 +71,7 @@ export class LargeObjectFile implements Disposable {
     cipher.final();
     const offsets: number[] = [];
     try {
+      this.#checkSpace(bytes.length - this.#freeOffsets.length * BLOCK_BYTES);
       for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
         const offset = this.#freeOffsets.pop() ?? BLOCK_BYTES * this.#blockCount++;
         offsets.push(offset);
@@ -86,6 +89,13 @@ export class LargeObjectFile implements Disposable {
     const location = { offsets, size: bytes.length, iv, tag: cipher.getAuthTag() };
     this.#finalizer.register(location, offsets);
     return location;
+  }
+
+  #checkSpace(growthBytes: number): void {
+    if (growthBytes <= 0) return;
+    const { blocks, bavail, bsize } = fs.statfsSync(this.#options.dir);
+    // Some file systems report no sizes.
+    if (blocks > 0 && bavail * bsize - growthBytes < FREE_BYTES_MIN) throw new Error('the disk is nearly full');
   }
 
   #read({ offsets, size, iv, tag }: Location): Buffer {

@@ -30,7 +30,7 @@ function storageStatusError(error: EtcdError): StatusError {
       );
     case 'noSpace':
       return newInternalError(
-        `${error.message}. The store is full and accepts only deletes that remove an object at once: delete large objects that have no finalizers, and pods with --force`,
+        `${error.message}. The store is full and accepts only deletes that remove an object at once: delete large objects that have no finalizers, and pods with --force. If its disk is nearly full, freeing space there helps too`,
         { cause: error },
       );
     default:
@@ -47,7 +47,7 @@ export function isTooLarge(error: unknown): boolean {
   );
 }
 
-/** Whether the store refused a write because it is at its quota. */
+/** Whether the store refused a write because it is at its quota or its disk is full. */
 export function isStoreFull(error: unknown): boolean {
   return isEtcdError(error, 'noSpace') || (error instanceof Error && isEtcdError(error.cause, 'noSpace'));
 }

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, readdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { collectGarbage, parseFlags, silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
@@ -96,4 +96,15 @@ await t.test('an object stays in memory if it has much metadata or cannot be wri
   await t.rejects(toOptions(flags), /--large-object-dir: ENOENT/u);
   const withoutDir = { ...flags, 'large-object-dir': '', 'large-object-quota-bytes': 1 };
   await t.rejects(toOptions(withoutDir), /--large-object-quota-bytes needs --large-object-dir/u);
+});
+
+await t.test("an object stays in memory if it would take the last of the store's disk", async (t) => {
+  using file = newFile(t.testdir());
+  let bavail = 17;
+  const { statfsSync } = fs;
+  Object.assign(fs, { statfsSync: () => ({ blocks: 100, bavail, bsize: MIB }) });
+  t.teardown(() => Object.assign(fs, { statfsSync }));
+  const first = file.keep(cached('a'));
+  bavail = 16;
+  t.same([file.keep(cached('b')).isOnDisk, first.isOnDisk], [false, true]);
 });

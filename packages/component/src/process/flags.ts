@@ -11,7 +11,13 @@ export type FlagDefinition =
   /** A Go duration (`300ms`, `1m30s`), or plain milliseconds as some etcd flags take. The parsed value is in milliseconds. */
   | (FlagBase & { readonly type: 'duration'; readonly default?: number; readonly min?: number })
   /** Repeatable. Each value is split at `separator`, by default at every comma outside a quoted item. */
-  | (FlagBase & { readonly type: 'list'; readonly default?: readonly string[]; readonly separator?: RegExp | string });
+  | (FlagBase & {
+      readonly type: 'list';
+      readonly default?: readonly string[];
+      readonly separator?: RegExp | string;
+      /** The elements that shell completion offers. */
+      readonly suggestions?: readonly string[];
+    });
 
 interface FlagBase {
   readonly description: string;

@@ -2,6 +2,7 @@ import {
   defaultStorageClassOf,
   hasFinalizer,
   isAlreadyExists,
+  isLocalVolume,
   keyOf,
   LOCAL_PROVISIONER,
   nodes,
@@ -23,14 +24,7 @@ import { messageOf, timeoutSignal } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { withoutFinalizer } from '../storage-protection/plan.ts';
-import {
-  isLocalVolume,
-  newLocalVolume,
-  planDeletion,
-  planExpansion,
-  planProvision,
-  PROVISIONER_FINALIZER,
-} from './plan.ts';
+import { newLocalVolume, planDeletion, planExpansion, planProvision, PROVISIONER_FINALIZER } from './plan.ts';
 
 const WORKERS = 4;
 /** Timeout for a request to a kubelet. */

@@ -1,5 +1,6 @@
 /** Plans the provisioning, expansion and deletion of volumes that are directories on nodes. */
 import {
+  isLocalVolume,
   LOCAL_PROVISIONER,
   namespaceOf,
   storageClassNameOf,
@@ -81,9 +82,6 @@ export function newLocalVolume(
     },
   };
 }
-
-export const isLocalVolume = ({ metadata }: PersistentVolume): boolean =>
-  metadata.annotations?.[volumeAnnotations.provisionedBy] === LOCAL_PROVISIONER;
 
 /** Decides whether to delete a local volume along with its directory, or only to remove its finalizer. */
 export function planDeletion(volume: PersistentVolume): 'none' | 'delete' | 'remove-finalizer' {

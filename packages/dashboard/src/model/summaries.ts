@@ -53,6 +53,18 @@ function replicasOf(object: KubeObject): Pick<WorkloadSummary, 'desired' | 'read
   return { desired: spec?.replicas ?? 1, ready: status?.readyReplicas ?? 0, updated: status?.updatedReplicas ?? 0 };
 }
 
+/** Clients reach a headless Service by its DNS name, and at the ports of its pods. */
+function accessOf({ metadata, spec }: Service): { readonly type: string; readonly addresses: readonly string[] } {
+  const { type = 'ClusterIP', clusterIP = '', externalName, ports = [] } = spec ?? {};
+  const isHeadless = clusterIP === 'None';
+  const host = isHeadless ? `${metadata.name}.${metadata.namespace}` : (externalName ?? clusterIP);
+  const addresses = ports.map(({ port, targetPort = port, nodePort }) => {
+    const address = `${host.includes(':') ? `[${host}]` : host}:${isHeadless ? targetPort : port}`;
+    return nodePort === undefined ? address : `${address} (NodePort ${nodePort})`;
+  });
+  return { type: isHeadless ? 'Headless' : type, addresses: ports.length === 0 ? [host] : [...new Set(addresses)] };
+}
+
 function routesOf({ spec }: Ingress) {
   const paths = (spec?.rules ?? []).flatMap(({ host = '*', http }) =>
     (http?.paths ?? []).map(({ path = '/', backend }) => ({ host, path, service: backend.service?.name ?? '' })),
@@ -91,19 +103,8 @@ export function summarize(object: Stored): Summary | undefined {
       const images = allContainers((object as Deployment).spec?.template.spec).map(({ image = '' }) => image);
       return { ...identity, kind, ...replicasOf(object), revision: revisionOf(object), images };
     }
-    case 'Service': {
-      const { type = 'ClusterIP', clusterIP = '', externalName, ports = [] } = (object as Service).spec ?? {};
-      const addresses = ports.map(
-        ({ port, nodePort }) =>
-          `${externalName ?? clusterIP}:${port}${nodePort === undefined ? '' : ` (NodePort ${nodePort})`}`,
-      );
-      return {
-        ...identity,
-        kind,
-        type,
-        addresses: ports.length === 0 ? [externalName ?? clusterIP] : [...new Set(addresses)],
-      };
-    }
+    case 'Service':
+      return { ...identity, kind, ...accessOf(object) };
     case 'EndpointSlice': {
       const service = metadata.labels?.[wellKnownLabels.serviceName] ?? '';
       return { ...identity, kind, service, endpoints: endpointsOf(object as EndpointSlice) };

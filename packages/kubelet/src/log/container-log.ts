@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import type { PodStatus } from '@naru/api';
 import { logContainerId } from '../plan/log-container.ts';
 import { allContainerStatuses } from '../plan/pod-spec.ts';
@@ -33,7 +34,8 @@ export async function findContainerLog(
   const status = (await readRuntimePod(runtime, pod.uid)).containers.find(({ id }) => id === found.id);
   if (status === undefined) return { status: 400, message: `unable to retrieve container logs for ${found.id}` };
   return {
-    path: status.logPath,
+    // A runtime need not create the log of a container that fails to start.
+    path: status.startedAt === 0 && !existsSync(status.logPath) ? '' : status.logPath,
     isRunning: async () => {
       const now = await runtime.containerStatus(status.id).catch(() => undefined);
       return now?.state === 'CONTAINER_RUNNING';

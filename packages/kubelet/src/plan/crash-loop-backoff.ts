@@ -1,3 +1,5 @@
+import { formatGoDuration } from '@naru/api';
+
 /** Upstream's CrashLoopBackOff delays: 10 s, doubling up to 5 minutes. */
 const BACKOFF_BASE_MS = 10_000;
 const BACKOFF_MAX_MS = 300_000;
@@ -56,8 +58,7 @@ export class CrashLoopBackoff {
 
 /** Formats a delay in whole seconds as a Go duration: `10s`, `1m20s`, `5m0s`. */
 export function formatSeconds(ms: number): string {
-  const seconds = Math.round(ms / 1000);
-  return seconds < 60 ? `${seconds}s` : `${Math.floor(seconds / 60)}m${seconds % 60}s`;
+  return formatGoDuration(Math.round(ms / 1000) * 1000);
 }
 
 /** The delay in milliseconds that a CrashLoopBackOff message names; undefined for any other message. */

@@ -1,4 +1,4 @@
-import { imageReferenceProblem, namespaceOf, type Pod, type Secret, type Stored } from '@naru/api';
+import { formatGoDuration, imageReferenceProblem, namespaceOf, type Pod, type Secret, type Stored } from '@naru/api';
 import { messageOf, type Clock } from '@naru/component';
 import { StartError } from '../errors.ts';
 import { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
@@ -9,11 +9,16 @@ import type { ObjectCache } from '../object-cache.ts';
 import { ImagePullRecords, type RecordedImages } from './image-pull-records.ts';
 import type { EmitEvent } from './pod-events.ts';
 
+/** Go's errors for a host that cannot be resolved or reached. A host that refuses the connection was reached. */
+const UNREACHABLE = /dial tcp: lookup |network is unreachable|no route to host|i\/o timeout/u;
+
 interface ImagePullerOptions {
   readonly images: RecordedImages;
   /** Where pulls are recorded; undefined if the runtime stores no images. */
   readonly rootDir: string | undefined;
   readonly objects: Pick<ObjectCache, 'secret'>;
+  /** Added to the error of a pull whose registry is unreachable. */
+  readonly unreachableAdvice?: string | undefined;
   readonly clock: Clock;
 }
 
@@ -72,8 +77,7 @@ export class ImagePuller {
       throw new StartError('ErrImageNeverPull', message);
     }
     this.#checkBackoff(pod, name, emit);
-    await this.#pull(pod, wanted, emit);
-    const pulled = await images.imageStatus(name);
+    const pulled = await this.#pull(pod, wanted, emit);
     if (pulled === undefined) throw new StartError('ErrImagePull', `image ${quoted} not found after it was pulled`);
     return pulled;
   }
@@ -104,9 +108,9 @@ export class ImagePuller {
     throw new StartError('ImagePullBackOff', `${message}: ${reason}: ${why}`);
   }
 
-  async #pull(pod: Stored<Pod>, wanted: WantedImage, emit: EmitEvent): Promise<void> {
+  async #pull(pod: Stored<Pod>, wanted: WantedImage, emit: EmitEvent): Promise<Image | undefined> {
     const { name } = wanted;
-    const { clock } = this.#options;
+    const { images, clock, unreachableAdvice } = this.#options;
     const key = `${pod.metadata.uid}/${name}`;
     const quoted = JSON.stringify(name);
     emit({ type: 'Normal', reason: 'Pulling', message: `Pulling image ${quoted}` });
@@ -124,13 +128,19 @@ export class ImagePuller {
     try {
       const began = await pull;
       const now = clock.monotonic();
-      const seconds = (ms: number): string => `${(ms / 1000).toFixed(3)}s`;
-      const took = `${seconds(now - began)} (${seconds(now - asked)} including waiting)`;
-      emit({ type: 'Normal', reason: 'Pulled', message: `Successfully pulled image ${quoted} in ${took}` });
+      const pulled = await images.imageStatus(name);
+      const took = `${formatGoDuration(now - began)} (${formatGoDuration(now - asked)} including waiting)`;
+      const message = `Successfully pulled image ${quoted} in ${took}. Image size: ${pulled?.sizeBytes ?? 0} bytes.`;
+      emit({ type: 'Normal', reason: 'Pulled', message });
       this.#failures.delete(key);
+      return pulled;
     } catch (error) {
-      const failure =
-        error instanceof StartError ? error : new StartError('ErrImagePull', messageOf(error), { cause: error });
+      const text = messageOf(error);
+      const message =
+        unreachableAdvice !== undefined && UNREACHABLE.test(text) ? `${text}. ${unreachableAdvice}` : text;
+      const failure = new StartError(error instanceof StartError ? error.reason : 'ErrImagePull', message, {
+        cause: error,
+      });
       emit({ type: 'Warning', reason: 'Failed', message: `Failed to pull image ${quoted}: ${failure.message}` });
       this.#backoff.next(key, this.#failures.get(key)?.at ?? clock.now(), clock.now());
       this.#failures.set(key, { at: clock.now(), error: failure });

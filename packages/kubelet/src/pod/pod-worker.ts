@@ -55,7 +55,11 @@ interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly admit: (pod: Stored<Pod>, reserve: () => void) => Promise<Refusal | undefined>;
   readonly setup: Pick<PodSetup, 'beforeSync'>;
   /** See `SyncPolicy`. */
-  readonly syncPolicy: { readonly stopMs?: number; readonly resumesFromStatus?: boolean };
+  readonly syncPolicy: {
+    readonly stopMs?: number;
+    readonly interactiveStartMs?: number;
+    readonly resumesFromStatus?: boolean;
+  };
   /** The pod has terminated and was deleted from the API, so the worker can be dropped. */
   readonly onFinished: () => void;
 }
@@ -464,6 +468,7 @@ export class PodWorker {
   ): Promise<number | undefined> {
     let next: number | undefined;
     let started = false;
+    let isInteractive = false;
     for (const start of actions.containersToStart) {
       this.#options.signal.throwIfAborted();
       // Start no more containers if the pod was deleted in the meantime.
@@ -483,7 +488,9 @@ export class PodWorker {
         async () => await this.#options.starter.start(request, this.#terminating.signal),
       );
       started = true;
+      isInteractive ||= container.stdin === true && start.attempt === 0 && !this.#starts.waiting.has(start.name);
     }
+    if (isInteractive) await this.#awaitShortCommand();
     if (!started && actions.containersToStart.length === 0) return next;
     // A start can fail because the sandbox has stopped.
     const runtime = await this.#readRuntime(
@@ -496,6 +503,15 @@ export class PodWorker {
     if (containersToStart.some(({ name }) => findNamed(actions.containersToStart, name) === undefined))
       this.#loop.requeue();
     return next;
+  }
+
+  /**
+   * `kubectl run -i` prints the log of a container that has exited, but attaches to a running one and misses its earlier output. A
+   * short command must therefore never be reported as running.
+   */
+  async #awaitShortCommand(): Promise<void> {
+    const { syncPolicy, clock, signal } = this.#options;
+    if (syncPolicy.interactiveStartMs !== undefined) await clock.sleep(syncPolicy.interactiveStartMs, { signal });
   }
 
   async #updateContainers(containers: PodActions['containersToUpdate']): Promise<number | undefined> {

@@ -20,6 +20,8 @@ export interface SyncPolicy {
   readonly needsSync: (pod: Stored<Pod>, previous: Stored<Pod>) => boolean;
   /** How long a deleted pod keeps running, for a runtime whose containers would stop instantly. Default: 0. */
   readonly stopMs?: number;
+  /** How long the first status of a started container with `stdin` is held back. Default: 0. */
+  readonly interactiveStartMs?: number;
   /** Whether a new worker takes waiting reasons, restart backoff and a deleted pod's final status from the API. Default: false. */
   readonly resumesFromStatus?: boolean;
 }

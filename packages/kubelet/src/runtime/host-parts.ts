@@ -38,6 +38,8 @@ import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 const RESYNC_MS = 60_000;
 /** How soon the death of a sandbox's pause process is noticed. */
 const SANDBOX_RELIST_MS = 2000;
+/** The period of upstream's relist, which is how late it can notice a container's start. */
+const INTERACTIVE_START_MS = 1000;
 
 interface HostRuntime {
   readonly runtime: RuntimeService;
@@ -169,6 +171,7 @@ export function createHostParts(
         relistMs,
         sandboxRelistMs: isolates ? SANDBOX_RELIST_MS : undefined,
         resyncMs: RESYNC_MS,
+        interactiveStartMs: INTERACTIVE_START_MS,
         needsSync: () => true,
       },
     },

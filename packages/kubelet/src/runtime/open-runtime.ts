@@ -41,6 +41,8 @@ export interface OpenRuntimeOptions extends SharedRuntimeOptions, SharedHostOpti
   readonly containerRuntimeEndpoint: string;
   /** For the `process` runtime: ADDRESS:PORT of the cluster DNS, which containers get as $NARU_DNS. */
   readonly dnsServer?: string | undefined;
+  /** `--image-advice`. */
+  readonly imageAdvice?: string | undefined;
   readonly linux?: { readonly cgroups?: CgroupPolicy };
   /** For the `remote` runtime: called whenever it has become ready. */
   readonly onReady?: () => void;
@@ -106,7 +108,11 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
               isolates: false,
               relistMs: 10_000,
               createSetup: ({ inputs }) =>
-                new ProcessPodSetup({ images: new ProcessImages(), inputs, recorder: dependencies.recorder }),
+                new ProcessPodSetup({
+                  images: new ProcessImages(options.imageAdvice),
+                  inputs,
+                  recorder: dependencies.recorder,
+                }),
             },
             options,
             dependencies,
@@ -209,7 +215,13 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
               features: () => status.features,
               linux: new LinuxPods({ ...dependencies.linux, extraNodeHosts }, podsDir, cgroups),
               refreshDriver,
-              puller: new ImagePuller({ images, objects, clock, rootDir: options.rootDir }),
+              puller: new ImagePuller({
+                images,
+                objects,
+                clock,
+                rootDir: options.rootDir,
+                unreachableAdvice: options.imageAdvice,
+              }),
               inputs,
               client: api,
               recorder,

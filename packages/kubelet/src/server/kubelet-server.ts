@@ -19,6 +19,7 @@ import {
   type DynamicTls,
   type Logger,
   type TlsPolicy,
+  messageOf,
 } from '@naru/component';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { Registry } from 'prom-client';
@@ -255,7 +256,8 @@ export class KubeletServer implements AsyncDisposable {
     } catch (error) {
       if (!signal.aborted) {
         this.#options.logger.warn({ err: error }, 'failed to read container log');
-        raw.destroy();
+        // As upstream, the error ends the body, since the status is already decided.
+        raw.end(`failed to read log file ${JSON.stringify(log.path)}: ${messageOf(error)}\n`);
       } else raw.end();
     }
   }

@@ -460,6 +460,7 @@ export class TestNode implements AsyncDisposable {
           relistMs: 10_000,
           sandboxRelistMs: 2000,
           resyncMs: 60_000,
+          interactiveStartMs: 1000,
           needsSync: () => true,
         },
       },

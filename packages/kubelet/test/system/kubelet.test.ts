@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   configMaps,
@@ -379,6 +379,18 @@ await t.test('a missing ConfigMap is reported, and creating it starts the contai
   await until('program', (pod) => container(pod)?.lastState?.terminated?.reason === 'StartError');
   for (const name of ['image', 'program']) await remove(name);
   for (const name of ['image', 'program']) await gone(name);
+});
+
+await t.test('a container that failed to start has an empty log, and a lost log is reported', async (t) => {
+  await create('typo', { restartPolicy: 'Never', containers: [{ ...shell(''), command: ['no-such-program'] }] });
+  await create('lost', { restartPolicy: 'Never', containers: [shell('echo line')] });
+  await until('typo', (pod) => container(pod)?.state?.terminated?.reason === 'StartError');
+  for (const query of ['', 'follow=true', 'tailLines=1']) t.equal(await logs('typo', query), '', query);
+  await until('lost', (pod) => pod.status?.phase === 'Succeeded');
+  for (const file of globSync(join(kubelet.rootDir, 'pod-logs', `${namespace}_lost_*`, 'main', '0.log'))) rmSync(file);
+  t.match(await logs('lost'), /^failed to read log file .*0\.log": ENOENT/u);
+  for (const name of ['typo', 'lost']) await remove(name);
+  for (const name of ['typo', 'lost']) await gone(name);
 });
 
 await t.test('volumes appear below the container’s root, and follow changes of a ConfigMap', async (t) => {

@@ -23,7 +23,7 @@ async function readConfiguration({ options, pki }: Topology, { remark }: Command
   });
   // The options of a Compose cluster are in its Compose files.
   const hasOptions = existsSync(join(options.dataDir, files.cluster));
-  const saved = { ...options, machines: undefined, launcher: undefined };
+  const saved = { ...options, machines: undefined, launcher: undefined, imageAdvice: undefined };
   const machines = options.machines && [options.machines.self, ...options.machines.others];
   return { options: hasOptions ? `${JSON.stringify(saved, undefined, 2)}\n` : undefined, keys, files: named, machines };
 }

@@ -16,7 +16,7 @@ import { backupIdOf, backupName, expiredBackups } from './backup-plan.ts';
 import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
 import { takeFullBackup } from './full-backup.ts';
 
-/** During the verification there are the archive, its snapshot, the restored member and that member's old versions. */
+/** During the verification there are the archive, its snapshot and the restored member. The store needs room for one more. */
 const COPIES = 4;
 /** Left free for the store's log, which usually shares the disk. */
 const RESERVE_BYTES = 256 << 20;

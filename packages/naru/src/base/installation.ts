@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { naruVersion } from '@naru/component';
-import { hasProgram } from './programs.ts';
+import { hasProgram } from '@naru/node';
 import { pathWord } from './shell.ts';
 
 /** True when running from source, false when running from a bundle. */
@@ -45,17 +45,6 @@ export function invocation({ cwd, env }: { readonly cwd: string; readonly env: N
   if (env['SUDO_USER'] !== undefined) return isOnPath ? 'sudo naru' : scriptAsRoot;
   if (root === cwd || root === join(cwd, 'node_modules', 'naru')) return 'npx naru';
   return isOnPath ? 'naru' : pathWord(script);
-}
-
-/** The command to suggest for starting a cluster that runs container images. Only a checkout has the Compose file. */
-export function imageClusterCommand(place: Parameters<typeof invocation>[0]): string {
-  const { cwd, env } = place;
-  if (!existsSync(join(root, 'docker-compose.yml'))) {
-    const runtime =
-      process.platform !== 'linux' || hasProgram('docker', env['PATH'] ?? '') ? 'docker' : 'containerd --egress';
-    return `${invocation(place)} up --runtime ${runtime} --data-dir .naru-images`;
-  }
-  return root === cwd ? 'docker compose up' : `docker compose --project-directory ${pathWord(root)} up`;
 }
 
 /** An error message unless the supervisor, which needs Unix signals and sockets, runs on the platform. */

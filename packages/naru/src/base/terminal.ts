@@ -12,9 +12,9 @@ export interface CommandContext {
   readonly line: CommandLine & { readonly name: string };
   /** An absolute path. */
   readonly dataDir: string;
-  /** Aborts on the first SIGINT or SIGTERM. */
+  /** Aborts on the first SIGINT, SIGTERM or SIGQUIT, or when the terminal closes. */
   readonly signal: AbortSignal;
-  /** Aborts on the second SIGINT or SIGTERM, for commands that set `stopsPods`. */
+  /** Aborts on the second signal, for commands that set `stopsPods`. */
   readonly secondSignal?: AbortSignal;
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;

@@ -1,8 +1,11 @@
 /** The commands that start, stop and show a cluster. */
 import { invalidArgument, UsageError, type FlagTable } from '@naru/component';
 import { valueOf } from '../base/command-line.ts';
+import { COMPACT } from '../process/compact-process.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { optionFlags, optionTable, type ChosenOptions } from '../spec/options.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
+import { SUPERVISOR_LOG } from '../state/log-files.ts';
 import type { ControlAction } from '../supervisor/control-server.ts';
 import { command, dataDirFlag, type Command } from './command.ts';
 import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
@@ -64,7 +67,8 @@ export const upCommand = command({
 gracefully; a second Ctrl-C kills the pods. The admin kubeconfig is admin.kubeconfig in the data directory.
 
 Cluster options are saved in cluster.json in the data directory, and apply to later starts until a flag
-overrides them; an empty value removes one. --port-base, --kv, --runtime and --cni are fixed when the cluster is created.
+overrides them; an empty value removes one. --port-base, --kv, --runtime, --cni and the CIDRs are fixed
+when the cluster is created.
 
 The components of --extra-config are kv, apiserver, controller-manager, scheduler, cluster-dns, ingress,
 metrics-server, kubelet and kube-proxy.
@@ -231,6 +235,9 @@ States:
   run: async ({ backend }) => await (await backend()).status(),
 });
 
+const processNames = ({ name, compact }: ProcessSpec): readonly string[] =>
+  compact === true ? [name, COMPACT] : [name];
+
 const logsFlags = {
   ...dataDirFlag,
   follow: { type: 'boolean', default: false, description: 'Stream new log lines.' },
@@ -245,6 +252,7 @@ For the logs of pods, use \`kubectl logs\`.`,
   usage: 'naru logs NAME [flags]',
   flags: logsFlags,
   words: [1, 1],
+  names: (processes) => [...processes.flatMap(processNames), SUPERVISOR_LOG],
   async run({ words: [name = ''], values, backend, usageError }) {
     if (name.includes('/')) throw usageError();
     return await (await backend()).logs(name, { follows: values.follow || values.f });
@@ -275,6 +283,12 @@ function actionCommand(
     usage: `naru ${action} NAME [flags]`,
     flags: dataDirFlag,
     words: [1, 1],
+    names: (processes) =>
+      processes.flatMap((each) =>
+        each.compact === true && action !== 'restart'
+          ? COMPACT
+          : [processNames(each), each.node ?? [], each.role === 'kv' ? 'kv-leader' : []].flat(),
+      ),
     run: async ({ words: [name = ''], backend }) => await (await backend()).control(action, name),
   };
 }

@@ -2,6 +2,7 @@
 import type { FlagTable, FlagValues, UsageError } from '@naru/component';
 import type { Backend, Outcome } from '../backends/backend.ts';
 import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 
 /** A parsed command line. */
 export interface Call<T extends FlagTable> {
@@ -26,6 +27,8 @@ export interface Command<T extends FlagTable = FlagTable> {
   readonly flags: T;
   /** The minimum and maximum number of positional arguments. Default: none. */
   readonly words?: readonly [number, number];
+  /** The names that shell completion offers after the positional arguments `words`. */
+  readonly names?: (processes: readonly ProcessSpec[], words: readonly string[]) => readonly string[];
   /** A second Ctrl-C shortens the pods' grace periods, and only a third one exits. The command also survives the loss of its output. */
   readonly stopsPods?: true;
   run(call: Call<T>): Outcome;

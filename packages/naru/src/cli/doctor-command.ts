@@ -2,8 +2,11 @@ import { messageOf, type FlagTable } from '@naru/component';
 import { allowPortCommand, findProxy, lowestBindablePort, nativeProxies } from '@naru/node';
 import { missingForDocker } from '../backends/docker/requirements.ts';
 import { invocation, unsupportedSystem } from '../base/installation.ts';
+import { chooseRanges, describeOverlaps } from '../host/network/route-overlaps.ts';
 import { missingForEgress, missingRequirements, NOT_LINUX } from '../host/requirements.ts';
 import { missingForLimits } from '../host/rootless/rootless-options.ts';
+import { specOf } from '../spec/cluster-spec.ts';
+import { defaultOptions } from '../spec/options.ts';
 import { DNS_PORT } from '../spec/ports.ts';
 import { command, type Call } from './command.ts';
 
@@ -31,6 +34,13 @@ function processNotes(): readonly string[] {
   ];
 }
 
+/** How a new cluster would fit the host's routes. Without root, it adds none. */
+async function routeNotes(): Promise<readonly string[]> {
+  if (process.getuid?.() !== 0) return [];
+  const { options, notes } = await chooseRanges({ ...defaultOptions, runtime: 'containerd', dataDir: '/' });
+  return [...notes, ...(await describeOverlaps(specOf(options).nodes))].map((line) => line.trim());
+}
+
 async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagnosis> {
   const flags = `--runtime ${runtime}`;
   if (runtime === 'docker') return { flags, missing: await missingForDocker(env), notes: [] };
@@ -39,7 +49,11 @@ async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagn
   if (process.platform !== 'linux') return { flags, missing: [NOT_LINUX], notes: [] };
   if (runtime === 'process') return { flags, missing: [], notes: processNotes() };
   const missing = [...missingRequirements(env), ...missingForEgress(env)];
-  return { flags: `${flags} --egress`, missing, notes: [(await missingForLimits(env)) ?? []].flat() };
+  return {
+    flags: `${flags} --egress`,
+    missing,
+    notes: [(await missingForLimits(env)) ?? [], await routeNotes()].flat(),
+  };
 }
 
 async function doctor({ values: { runtime: chosen }, context }: Call<typeof doctorFlags>): Promise<number> {
@@ -54,7 +68,10 @@ async function doctor({ values: { runtime: chosen }, context }: Call<typeof doct
     if (report(runtime, await diagnose(runtime, context.env))) isAnyAvailable = true;
   for (const name of chosen === undefined && process.platform === 'linux' ? nativeProxies : []) {
     const found = await findProxy(name).then(
-      ({ withoutPlainHttp2 = [] }) => ({ missing: [], notes: [withoutPlainHttp2].flat() }),
+      ({ withoutPlainHttp2 = [], avoidsHttp2 = [] }) => ({
+        missing: [],
+        notes: [withoutPlainHttp2, avoidsHttp2].flat(),
+      }),
       (error: unknown) => ({ missing: [messageOf(error)], notes: [] }),
     );
     report(`ingress through ${name}`, { ...found, flags: `--ingress-proxy ${name}` });

@@ -92,6 +92,8 @@ healthy members that remain would not be a quorum. Both work from any control-pl
   usage: 'naru member (list | replace NAME... | remove NAME...) [flags]',
   flags: memberFlags,
   words: [1, Infinity],
+  names: (processes, [action]) =>
+    action === 'replace' ? processes.filter(({ role }) => role === 'kv').map(({ name }) => name) : [],
   async run({ words: [word, ...names], values, backend, usageError }) {
     const action = (names.length === 0 ? (['list'] as const) : (['replace', 'remove'] as const)).find(
       (each) => each === word,

@@ -61,6 +61,7 @@ export async function superviseInBackground(
   const { dataDir } = context;
   // Build the bundles in the foreground, where the user sees the progress.
   await componentCommand(context.print);
+  if (context.signal.aborted) return undefined;
   const unit = await findUnit(dataDir, context.env);
   if (unit !== undefined) return await startUnit(unit, supervised, context);
   const args = [

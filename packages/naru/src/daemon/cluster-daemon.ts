@@ -1,4 +1,5 @@
 /** The supervisor's process on a control-plane machine: the processes, and the services that run beside them. */
+import { addAbortListener } from 'node:events';
 import { createLogger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { scheduleBackups } from '../backups/backup-schedule.ts';
@@ -87,7 +88,7 @@ export async function superviseCluster(
   context: CommandContext,
 ): Promise<number> {
   const stop = new AbortController();
-  context.signal.addEventListener('abort', () => stop.abort(), { once: true });
+  addAbortListener(context.signal, () => stop.abort());
   const logger = createLogger({ name: 'naru', level: 'warn' });
   await using follower = new MachineFollower(topology, (line) => context.print(withCommands(line, context)));
   follower.subscribe(async (now) => await ensureClusterPki(pkiOptions(now)));

@@ -19,6 +19,8 @@ export interface Readiness {
 
 /** Minimum delay before a "waiting for" message is printed. */
 const REPORT_AFTER_MS = 5_000;
+/** Nodes are briefly unreachable at every start, so the reasons are printed only after this long. */
+const EXPLAIN_AFTER_MS = 30_000;
 const POLL_MS = 250;
 
 interface Missing {
@@ -26,6 +28,8 @@ interface Missing {
   readonly required: readonly string[];
   /** Store members that are down while the others have a quorum. */
   readonly members: readonly string[];
+  /** What is wrong with each missing node. */
+  readonly reasons?: readonly string[];
 }
 
 /** Checks the store and the API server first, since everything else depends on them. */
@@ -43,15 +47,15 @@ async function findMissing(endpoints: ClusterEndpoints, { processes, nodes }: Re
   if (store.length - members.length < quorumOf(store.length)) return { required: [...members, ...api], members: [] };
   if (api.length > 0) return { required: api, members };
   const others = await unhealthy(processes.filter(({ role }) => role !== 'kv' && role !== 'apiserver'));
-  return { required: others.length > 0 ? others : await missingNodes(probe, nodes), members };
+  return others.length > 0 ? { required: others, members } : { ...(await missingNodes(probe, nodes)), members };
 }
 
-async function missingNodes(probe: HealthProbe, nodes: number): Promise<readonly string[]> {
-  const ready = (await probe.nodeStates()).filter(
-    ({ state }) => state === 'running' || state === 'no network plugin',
-  ).length;
-  if (ready < nodes) return [`${nodes - ready} of ${nodes} nodes`];
-  return nodes === 0 || (await probe.admitsPods()) ? [] : ['the default ServiceAccount'];
+async function missingNodes(probe: HealthProbe, nodes: number): Promise<Omit<Missing, 'members'>> {
+  const states = await probe.nodeStates();
+  const reasons = states.flatMap(({ name, reason }) => (reason === undefined ? [] : `${name}: ${reason}`));
+  const ready = states.length - reasons.length;
+  if (ready < nodes) return { required: [`${nodes - ready} of ${nodes} nodes`], reasons };
+  return { required: nodes === 0 || (await probe.admitsPods()) ? [] : ['the default ServiceAccount'] };
 }
 
 async function waitUntilReady(
@@ -61,10 +65,15 @@ async function waitUntilReady(
 ): Promise<void> {
   let since = performance.now();
   let said = '';
+  let explained = '';
   let servingSince: number | undefined;
   while (!signal.aborted) {
     // The certificates may not exist yet.
-    const { required, members } = await findMissing(endpoints, readiness).catch(() => ({
+    const {
+      required,
+      members,
+      reasons = [],
+    } = await findMissing(endpoints, readiness).catch((): Missing => ({
       required: ['the certificates'],
       members: [],
     }));
@@ -77,6 +86,12 @@ async function waitUntilReady(
     if (performance.now() - since > REPORT_AFTER_MS && text !== said) {
       print(text);
       said = text;
+      since = performance.now();
+    }
+    const explanation = reasons.map((each) => `  ${each}`).join('\n');
+    if (performance.now() - since > EXPLAIN_AFTER_MS && explanation !== '' && explanation !== explained) {
+      print(explanation);
+      explained = explanation;
       since = performance.now();
     }
     await delay(POLL_MS, undefined, { signal }).catch(() => undefined);

@@ -1,4 +1,5 @@
 /** The supervisor's process on a node that has joined. */
+import { addAbortListener } from 'node:events';
 import { createLogger } from '@naru/component';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
 import { hostNodeHost } from '../host/host-machine.ts';
@@ -42,7 +43,7 @@ export async function superviseNode(machine: JoinedNode, timeoutMs: number, cont
   const { options, nodes } = machine;
   const { dataDir, server, nodeName } = options;
   const stop = new AbortController();
-  context.signal.addEventListener('abort', () => stop.abort(), { once: true });
+  addAbortListener(context.signal, () => stop.abort());
   await using _node = await hostNodeHost(
     { ...nodes.node, gateway: await gatewayOf(options, context) },
     context,

@@ -1,7 +1,7 @@
 /** The lines that `naru up` prints when the cluster is ready, whatever its runtime. */
 import { join } from 'node:path';
 import { allowPortCommand, lowestBindablePort } from '@naru/node';
-import { imageClusterCommand, root } from '../base/installation.ts';
+import { root } from '../base/installation.ts';
 import { pathWord } from '../base/shell.ts';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
 import { isNotifying } from '../host/systemd/notify.ts';
@@ -94,19 +94,19 @@ const MANY_NODES = 10;
 
 /**
  * The lines that name the runtime and its limits on this machine.
- * @param host the lowest port that the cluster may bind, and the command that starts a cluster whose nodes run images
+ * @param host the lowest port that the cluster may bind
  */
 export function runtimeNotice(
   { nodes, place, options }: ClusterSpec,
-  host: { readonly lowestPort: number; readonly imageCommand: string },
+  host: { readonly lowestPort: number },
 ): readonly string[] {
-  const forImages = `To run images, stop this cluster and run: ${host.imageCommand}`;
+  const forImages = options.imageAdvice === undefined ? [] : [options.imageAdvice];
   const pulls = 'Runtime: containerd. Nodes pull images from registries.';
   switch (nodes.kind) {
     case 'hollow':
       return [
         'Runtime: hollow. Pods are reported as Running, but nothing is executed.',
-        forImages,
+        ...forImages,
         ...(options.nodes >= MANY_NODES && options.portable !== true && !sharesProcess(options)
           ? [`Each node has two processes. With --nodes 0 --node-group count=${options.nodes}, all share one.`]
           : []),
@@ -114,7 +114,7 @@ export function runtimeNotice(
     case 'process':
       return [
         'Runtime: process. Pods run as host processes, without isolation; images such as nginx do not run.',
-        forImages,
+        ...forImages,
         ...lowPortNotice(host.lowestPort),
       ];
     case 'host':
@@ -147,10 +147,7 @@ export function printReady(
   if (isNotifying(context.env)) return print(`ready in ${status.readySeconds?.toFixed(1)} s`);
   const mayKillLeader = members.length > 0 && members.length === allMembers.length && topology.options.compact !== true;
   const last = commandLine(mayKillLeader ? 'kill kv-leader' : 'status', context);
-  const notice = runtimeNotice(topology, {
-    lowestPort: lowestBindablePort(),
-    imageCommand: imageClusterCommand(context),
-  });
+  const notice = runtimeNotice(topology, { lowestPort: lowestBindablePort() });
   for (const line of [...exampleCommands({ dataDir, server, seconds: status.readySeconds, last }), ...notice, ''])
     print(line);
 }

@@ -1,6 +1,4 @@
 /** The main loop of the supervisor's process, for `naru up` and `naru join`. */
-import { unwatchFile, watchFile } from 'node:fs';
-import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { collectStartupGarbage, createLogger, type Logger } from '@naru/component';
 import { formatFlags } from '../base/command-line.ts';
@@ -13,6 +11,7 @@ import { notifyReady } from '../host/systemd/notify.ts';
 import type { MachineAgreement } from '../membership/control-plane/machine-agreement.ts';
 import { componentCommand, componentEnvironment } from '../process/component-command.ts';
 import type { Prepare } from '../process/managed-process.ts';
+import { findPodProcesses } from '../process/pod-processes.ts';
 import { findLeftovers, killLeftovers } from '../process/process-table.ts';
 import type { MachineSpec } from '../spec/cluster-spec.ts';
 import { files, optionsFiles } from '../spec/data-dir-layout.ts';
@@ -21,6 +20,7 @@ import type { ProcessSpec } from '../spec/process-spec.ts';
 import { kindOf } from '../state/saved-options.ts';
 import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
 import { ControlServer, type ReadyServices } from '../supervisor/control-server.ts';
+import { onDeletion } from '../supervisor/deleted-data-dir.ts';
 import { isAfterHandover, reapCompactCluster } from '../supervisor/handover.ts';
 import { Supervisor, type AgreementStatus, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
 import type { MonitoredMachine } from './monitoring/monitored-machine.ts';
@@ -29,7 +29,7 @@ import { showProgress, type Supervised } from './progress.ts';
 
 /** Share of the timeout after which a usable cluster with missing store members is reported as degraded, rather than stopped. */
 const DEGRADED_TIMEOUT_SHARE = 0.75;
-const DELETION_POLL_MS = 2000;
+
 export interface SupervisedStore {
   readonly hasRemoteMembers: boolean;
   readonly prepare: (spec: ProcessSpec) => Prepare | undefined;
@@ -46,17 +46,6 @@ interface SupervisedHere extends Supervised {
   readonly agreement?: MachineAgreement | undefined;
   /** Called once all processes are ready. The result is disposed before they are stopped. */
   readonly onReady: (status: ClusterStatus, supervisor: Supervisor) => Promise<ReadyServices | undefined>;
-}
-
-/** Calls `deleted` when the file is deleted, or if it is already missing. */
-function onDeletion(file: string, deleted: () => void): Disposable {
-  watchFile(file, { interval: DELETION_POLL_MS, persistent: false }, () => {
-    // watchFile does not report why a stat failed, so check for ENOENT explicitly.
-    access(file).catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') deleted();
-    });
-  });
-  return { [Symbol.dispose]: () => unwatchFile(file) };
 }
 
 async function newSupervisor(
@@ -168,10 +157,11 @@ async function serve(options: SupervisedHere, parts: Parts): Promise<number> {
   const { probe, store, agreement, onReady } = options;
   const { supervisor, control, stop, context } = parts;
   const { dataDir, print } = context;
+  if (stop.signal.aborted) return 0;
   const optionsFile = optionsFiles[kindOf(dataDir) ?? 'cluster'];
-  // Without the data directory no command could find these processes, and they would hold their ports forever.
-  using _deletion = onDeletion(join(dataDir, optionsFile), () => {
+  using _deletion = onDeletion(dataDir, optionsFile, () => {
     print(`${optionsFile} was removed from ${dataDir}`);
+    supervisor.hasLostDataDir = true;
     stop.abort();
   });
   await using keeper = store?.keeper({
@@ -224,7 +214,8 @@ export async function stopLeftovers(
   context: CommandContext,
 ): Promise<readonly string[] | undefined> {
   const { dataDir } = context;
-  if ((await killLeftovers(join(dataDir, files.processes))).length === 0) return undefined;
+  const killed = await killLeftovers(join(dataDir, files.processes));
+  if (killed.length === 0 && findPodProcesses(dataDir).length === 0) return undefined;
   const supervisor = await newSupervisor({ machine, logger: createLogger({ name: 'naru', level: 'warn' }) }, context);
   if (graceMs !== undefined) supervisor.shortenStop(graceMs);
   const stopped = supervisor.stop();

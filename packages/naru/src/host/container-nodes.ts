@@ -1,7 +1,8 @@
 import type { HostContext } from '../base/terminal.ts';
 import { isDisabled } from '../spec/addons.ts';
+import { rangesOf } from '../spec/address-ranges.ts';
 import type { ContainerNodes } from '../spec/cluster-spec.ts';
-import type { ContainerNetwork } from '../spec/container-network.ts';
+import { containerNetwork, type ContainerNetwork } from '../spec/container-network.ts';
 import { containerdSocket } from '../spec/host-runtime.ts';
 import { withDirectories } from '../spec/node-directories.ts';
 import { portOffsets } from '../spec/ports.ts';
@@ -9,7 +10,7 @@ import { ContainerRuntimes, requireContainers } from './containerd/container-run
 import { containerdImages } from './containerd/containerd-images.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
 import type { ImageStore } from './images/image-store.ts';
-import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
+import { claimedRanges, claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
 import { serviceRanges } from './network/addresses.ts';
 import { relayDns } from './network/dns-relay.ts';
 import { setSysctl } from './network/kernel-settings.ts';
@@ -28,7 +29,7 @@ export const imageStoresOf = ({ nodes }: ContainerNetwork, root = ''): readonly 
 /** The host resources of container nodes. */
 export function containerNodesHost({ network, options }: ContainerNodes, { env, print }: HostContext): NodeHost {
   const { dataDir, portBase, listen, rootless, cni, registries = {} } = options;
-  const claimant = { runDir: network.runFolder, dataDir };
+  const claimant = { runDir: network.runFolder, dataDir, ranges: rangesOf(options) };
   const markRoutesOfEarlierRelease = async (): Promise<void> => {
     if (isFromEarlierRelease(network.runFolder))
       await markRoutes({ localCidrs: serviceRanges(network), podCidr: network.podCidr, address: listen });
@@ -36,7 +37,7 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
   const removeAll = async (): Promise<void> => {
     await killStrayContainers(network);
     await markRoutesOfEarlierRelease();
-    await removeNetwork(network);
+    await removeNetwork(containerNetwork({ ...options, ...claimedRanges(network.runFolder) }));
     await removeRunDir(claimant, network.cgroup);
   };
   return {

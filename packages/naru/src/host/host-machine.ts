@@ -5,17 +5,19 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
-import { familyOf, hostCidrOf, splitDualStack } from '@naru/api';
+import { familyOf, formatCidr, hostCidrOf, splitDualStack } from '@naru/api';
 import { removeRoutes, setRoute } from '@naru/node';
 import type { HostContext } from '../base/terminal.ts';
 import { componentCommand } from '../process/component-command.ts';
-import { nodeIpsOf, type HostNode } from '../spec/host-node.ts';
+import { listRanges } from '../spec/address-ranges.ts';
+import { nodeIpsOf, type ClusterNetwork, type HostNode } from '../spec/host-node.ts';
 import { containerdSocket } from '../spec/host-runtime.ts';
+import type { AddressRanges } from '../spec/options.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
 import { containerdImages } from './containerd/containerd-images.ts';
 import { removeSourceAddressFilter } from './containerd/source-address-filter.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
-import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
+import { claimedRanges, claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
 import { addHostAddresses, serviceRanges, withAddressOfFamily } from './network/addresses.ts';
 import { addRules, iptablesOf, removeRules, rulesIn, type Rule } from './network/firewall.ts';
 import { enableForwarding, restoreSysctls, setSysctl } from './network/kernel-settings.ts';
@@ -29,7 +31,7 @@ const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
 /**
  * Accepts forwarded pod traffic, and masquerades it when it leaves the pod CIDR, since outside hosts have no route to pod IPs.
  */
-function rulesOf({ bridge, options: { network } }: HostNode): readonly Rule[] {
+function rulesOf(bridge: string, network: AddressRanges & Pick<ClusterNetwork, 'cni'>): readonly Rule[] {
   if (network.cni === 'none') return [];
   return splitDualStack(network.podCidr).flatMap((podCidr) =>
     rulesIn(familyOf(podCidr), [
@@ -55,14 +57,14 @@ async function prepareNetwork(node: HostNode): Promise<void> {
   // Route the Service ranges locally, so that packets for them never leave the host.
   for (const [cidr, src] of withAddressOfFamily(serviceRanges(network), splitDualStack(nodeIpsOf(node.options))))
     await setRoute({ cidr, src });
-  await addRules(rulesOf(node), node.bridge);
+  await addRules(rulesOf(node.bridge, network), node.bridge);
 }
 
 export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeHost {
   const { name, runFolder } = node;
   const { dataDir, hostRuntime, registries } = node.options;
   const { cni } = node.options.network;
-  const claimant = { runDir: runFolder, dataDir };
+  const claimant = { runDir: runFolder, dataDir, ranges: node.options.network };
   const remover = async (): Promise<() => Promise<void>> => {
     const kubeProxy = (await componentCommand(print))('kube-proxy');
     return async () => await removeAll(node, kubeProxy);
@@ -110,13 +112,12 @@ async function markRoutesOfEarlierRelease(node: HostNode): Promise<void> {
 async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<void> {
   const { bridge, runFolder, cgroup, options } = node;
   const ignore = (): void => undefined;
-  const { network } = options;
+  const network = { ...options.network, ...claimedRanges(runFolder) };
   await killStrayContainers(node);
   await markRoutesOfEarlierRelease(node);
   const podCidrs = splitDualStack(network.podCidr);
-  for (const cidr of [...serviceRanges(network), ...podCidrs, ...splitDualStack(network.nodeCidr)])
-    await removeRoutes(cidr);
-  await removeRules(rulesOf(node), bridge);
+  for (const { cidr } of listRanges(network)) await removeRoutes(formatCidr(cidr));
+  await removeRules(rulesOf(bridge, network), bridge);
   const [program = '', ...first] = kubeProxy;
   await run(program, [...first, '--cleanup']).catch(ignore);
   await run('ip', ['link', 'del', bridge]).catch(ignore);

@@ -8,11 +8,12 @@ import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RefusedError } from '../base/errors.ts';
 import { shellWord } from '../base/shell.ts';
+import { findLostRange, onlyRanges } from '../spec/address-ranges.ts';
 import { containerNetwork } from '../spec/container-network.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { runDirOf } from '../spec/host-node.ts';
 import type { JoinOptions } from '../spec/joined-node.ts';
-import type { ClusterOptions } from '../spec/options.ts';
+import type { AddressRanges, ClusterOptions } from '../spec/options.ts';
 
 /** Stored in the run directory, which is created first and removed last. Earlier releases did not write it. */
 const OWNER_FILE = 'owner.json';
@@ -20,12 +21,18 @@ const OWNER_FILE = 'owner.json';
 export interface Claimant {
   readonly runDir: string;
   readonly dataDir: string;
+  /** The ranges that it routes. */
+  readonly ranges?: AddressRanges;
 }
 
 interface Directory {
   readonly path: string;
   /** Device and inode; undefined if the directory does not exist. */
   readonly id: string | undefined;
+}
+
+interface OwnerRecord extends Directory {
+  readonly ranges?: AddressRanges | undefined;
 }
 
 type Owner =
@@ -52,6 +59,9 @@ const idOf = (path: string): string | undefined =>
   });
 
 const readJson = (path: string): unknown => JSON.parse(readFileSync(path, 'utf8'));
+
+const readRecord = (runDir: string): OwnerRecord | undefined =>
+  attempt(() => readJson(join(runDir, OWNER_FILE)) as OwnerRecord);
 
 function runDirOfDataDir(dataDir: string): string | undefined {
   const node = attempt(() => readJson(join(dataDir, files.joinedNode)) as JoinOptions | null);
@@ -107,7 +117,7 @@ const holdsOptions = (dataDir: string): boolean =>
 
 function findOwner({ runDir, dataDir }: Claimant): Owner {
   if (!existsSync(runDir)) return { is: 'absent' };
-  const recorded = attempt(() => readJson(join(runDir, OWNER_FILE)) as Directory);
+  const recorded = readRecord(runDir);
   const running = findRunning(runDir);
   const owner = running ?? recorded ?? findByContainers(runDir);
   // With no owner, processes or containers, it is safe to take over the resources.
@@ -122,32 +132,50 @@ function findOwner({ runDir, dataDir }: Claimant): Owner {
 /** Whether the host resources exist and belong to this data directory. */
 export const ownsMachine = (claimant: Claimant): boolean => findOwner(claimant).is === 'self';
 
+/** Whether the host resources belong to a data directory that was deleted or moved from this path. */
+export function ownedMachine(claimant: Claimant): boolean {
+  const owner = findOwner(claimant);
+  return owner.is === 'gone' && owner.path === claimant.dataDir;
+}
+
 /** Whether the host resources were set up by an earlier release, which did not tag its routes. */
 export const isFromEarlierRelease = (runDir: string): boolean =>
   existsSync(runDir) && !existsSync(join(runDir, OWNER_FILE));
 
+/** The path of the data directory that owns the host resources, if it is another one. */
+export function findOtherOwner(claimant: Claimant): string | undefined {
+  const owner = findOwner(claimant);
+  return owner.is === 'other' ? owner.path : undefined;
+}
+
+/** The ranges with which the host resources were set up, perhaps by a cluster that is gone; undefined if they were not recorded. */
+export const claimedRanges = (runDir: string): AddressRanges | undefined => readRecord(runDir)?.ranges;
+
 /** @throws RefusedError if another data directory owns the host resources */
 export function refuseOtherOwner(claimant: Claimant): void {
-  const owner = findOwner(claimant);
-  if (owner.is === 'other')
+  const owner = findOtherOwner(claimant);
+  if (owner !== undefined)
     throw new RefusedError(
-      `${claimant.runDir} and its network are in use by the cluster in ${owner.path}; ` +
-        `run \`naru down --data-dir ${shellWord(owner.path)}\` first, or use another --port-base for a new cluster`,
+      `${claimant.runDir} and its network are in use by the cluster in ${owner}; ` +
+        `run \`naru down --data-dir ${shellWord(owner)}\` first, or use another --port-base for a new cluster`,
     );
 }
 
 /**
- * Records the data directory as the owner. Calls `release` first if the existing resources refer to an outdated directory path.
+ * Records the data directory as the owner. Calls `release` first if the existing resources refer to an outdated directory path
+ * or range.
  * @throws RefusedError if another data directory owns the host resources
  */
 export async function claimMachine(claimant: Claimant, release: () => Promise<void>): Promise<void> {
-  const { runDir, dataDir } = claimant;
+  const { runDir, dataDir, ranges } = claimant;
   refuseOtherOwner(claimant);
   const owner = findOwner(claimant);
-  if (owner.is === 'gone' || (owner.is === 'self' && owner.hasMoved)) await release();
+  // A new directory can get the inode of a deleted one.
+  const hasOtherRanges = findLostRange(claimedRanges(runDir) ?? {}, ranges ?? {}) !== undefined;
+  if (owner.is === 'gone' || (owner.is === 'self' && owner.hasMoved) || hasOtherRanges) await release();
   await mkdir(runDir, { recursive: true, mode: 0o711 });
   await chmod(runDir, 0o711);
-  const record: Directory = { path: dataDir, id: idOf(dataDir) };
+  const record: OwnerRecord = { path: dataDir, id: idOf(dataDir), ranges: ranges && onlyRanges(ranges) };
   // The exclusive create makes one of two concurrently starting clusters fail.
   await writeFile(join(runDir, OWNER_FILE), JSON.stringify(record), { flag: owner.is === 'absent' ? 'wx' : 'w' });
 }

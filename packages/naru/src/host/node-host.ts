@@ -2,7 +2,7 @@
 import { removeCgroupOrSlice, removeTree, restorePropagation, unmountTree } from '@naru/node';
 import { findLeftovers } from '../process/process-table.ts';
 import type { ImageStore } from './images/image-store.ts';
-import { ownsMachine, type Claimant } from './machine-claim.ts';
+import { ownedMachine, ownsMachine, type Claimant } from './machine-claim.ts';
 
 export interface NodeHost {
   /** @throws UsageError if the host does not meet the requirements; RefusedError if another data directory owns the resources */
@@ -28,7 +28,7 @@ export function releasedAtExit(claimant: Claimant, removeAll: () => Promise<void
 }
 
 export async function releaseResources(claimant: Claimant, removeAll: () => Promise<void>): Promise<boolean> {
-  if (!ownsMachine(claimant)) return false;
+  if (!ownsMachine(claimant) && !ownedMachine(claimant)) return false;
   await removeAll();
   return true;
 }

@@ -2,7 +2,7 @@
 import { createServer } from 'node:net';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { RefusedError } from '../base/errors.ts';
-import { ANY_ADDRESS } from '../spec/ports.ts';
+import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT } from '../spec/ports.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { addressesOf } from './host-addresses.ts';
 
@@ -54,9 +54,23 @@ export function missingAddress(flag: 'listen' | 'node-ip', address: string): Ref
   );
 }
 
+async function adviceFor({ host, port }: Listener, portBase: number | undefined): Promise<string> {
+  const stop = 'stop the process that listens on this port, possibly on 0.0.0.0';
+  const example = portBase && `for example --port-base ${portBase > 64_000 ? portBase - 1000 : portBase + 1000}`;
+  if (![KUBELET_HEALTH_PORT, KUBELET_PORT, KUBE_PROXY_HEALTH_PORT].includes(port))
+    return example ? `choose another port range, ${example}` : 'stop the program or the other cluster that uses it';
+  // If the port is free on an unused address of the loopback block, its listener is not on 0.0.0.0, but has this node's address.
+  const [block] = /^127\.[1-9]\d*/u.exec(host) ?? [];
+  if (block === undefined || (await listenError({ host: `${block}.237.1`, port })) !== undefined) return stop;
+  const cause =
+    'clusters share their node addresses if their port bases are in the same hundred, or a multiple of 6200 apart';
+  return `${cause}. Stop the other cluster${example ? `, or choose another hundred, ${example}` : ''}`;
+}
+
 /**
  * A one-line message that names the first port already in use and the remedy; undefined if all ports are free. `portBase` is used
- * to suggest another port range, unless it is undefined. `others` are further ports of 127.0.0.1.
+ * to suggest another port range, unless it is undefined because the cluster exists.
+ * `others` are further ports of 127.0.0.1.
  */
 export async function describePortConflict(
   processes: readonly ProcessSpec[],
@@ -64,19 +78,15 @@ export async function describePortConflict(
   others: readonly { readonly name: string; readonly port: number }[] = [],
 ): Promise<string | undefined> {
   const users = [
-    ...processes.map((each) => ({ name: each.name, node: each.node, listeners: listenersOf(each) })),
-    ...others.map(({ name, port }) => ({ name, node: undefined, listeners: [{ host: LOOPBACK, port }] })),
+    ...processes.map((each) => ({ name: each.name, listeners: listenersOf(each) })),
+    ...others.map(({ name, port }) => ({ name, listeners: [{ host: LOOPBACK, port }] })),
   ];
   for (const spec of users)
     for (const listener of spec.listeners) {
       // The process reports any other error itself when it starts.
       if ((await listenError(listener)) !== 'EADDRINUSE') continue;
       const { host, port } = listener;
-      const advice =
-        spec.node === undefined && portBase !== undefined
-          ? `choose another port range, for example --port-base ${portBase > 64_000 ? portBase - 1000 : portBase + 1000}`
-          : 'stop the process that listens on this port, possibly on 0.0.0.0';
-      return `cannot start ${spec.name}: ${host}:${port} is already in use; ${advice}`;
+      return `cannot start ${spec.name}: ${host}:${port} is already in use; ${await adviceFor(listener, portBase)}`;
     }
   return undefined;
 }

@@ -3,8 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
-import { cgroupControllers, hasCapability, readOrEmpty } from '@naru/node';
-import { findProgram, hasProgram, withSystemPath } from '../base/programs.ts';
+import { cgroupControllers, findProgram, hasCapability, hasProgram, readOrEmpty, withSystemPath } from '@naru/node';
 import { isInUserNamespace, missingForUser } from './user-requirements.ts';
 
 type Programs = readonly (readonly [program: string, debianPackage: string])[];

@@ -1,8 +1,9 @@
 /** Stops the pods of nodes whose kubelets have exited, by running `kubelet --cleanup`. */
 import { spawn } from 'node:child_process';
 import { closeSync } from 'node:fs';
+import { join } from 'node:path';
 import { openLog } from '@naru/component';
-import type { ProcessSpec } from '../spec/process-spec.ts';
+import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
 
 /**
@@ -12,6 +13,14 @@ import { processCommand, type ComponentCommand } from './component-command.ts';
 const OVERRUN_MS = 60_000;
 /** The maximum delay that setTimeout supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
+
+/** The directories under which the kubelets in `processes` mount volumes. */
+export function volumeDirectories(processes: readonly ProcessSpec[]): readonly string[] {
+  return processes.flatMap(({ role, args }) => {
+    const root = flagValue(args, 'root-dir');
+    return role !== 'kubelet' || root === undefined ? [] : [join(root, 'pods'), join(root, 'plugins', 'kubernetes.io')];
+  });
+}
 
 interface NodeCleanupOptions {
   readonly command: ComponentCommand;

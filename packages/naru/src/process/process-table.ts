@@ -1,6 +1,6 @@
 /** Persists the PIDs of supervised processes, so that a later command can adopt or kill them. */
-import { readFileSync } from 'node:fs';
-import { readdir, readFile, readlink, realpath, stat } from 'node:fs/promises';
+import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
+import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { writeDurably } from '@naru/component';
@@ -105,21 +105,56 @@ async function readProcessTable(path: string): Promise<readonly ProcessRecord[]>
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
   }
-  return await rebuildProcessTable(dirname(path));
+  return findByLogs(dirname(path));
 }
 
-/** Rebuilds a damaged table from /proc. A supervised process is a session leader whose stdout is a log in the data directory. */
-async function rebuildProcessTable(dataDir: string): Promise<readonly ProcessRecord[]> {
-  const logs = await realpath(join(dataDir, files.logs)).catch(() => undefined);
-  const records: ProcessRecord[] = [];
-  for (const pid of (await readdir('/proc').catch(() => [])).map(Number).filter(Number.isInteger)) {
-    const output = await readlink(`/proc/${pid}/fd/1`).catch(() => '');
-    const name = basename(output, '.log');
-    if (dirname(output) !== logs || name === 'supervisor') continue;
-    const fields = processStat(pid);
-    if (fields?.[3] === String(pid)) records.push({ name, pid, startTime: fields[19] ?? '' });
+interface ListedProcess extends Pick<ProcessRecord, 'pid' | 'startTime'> {
+  readonly parent: number;
+  readonly session: number;
+}
+
+/** All other processes, oldest first. Empty without /proc. */
+export function listProcesses(): readonly ListedProcess[] {
+  const listed = (hasProc ? readdirSync('/proc') : []).map(Number).flatMap((pid) => {
+    const fields = Number.isInteger(pid) && pid !== process.pid ? processStat(pid) : undefined;
+    if (fields === undefined) return [];
+    return { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: fields[19] ?? '' };
+  });
+  return listed.sort((a, b) => Number(a.startTime) - Number(b.startTime) || a.pid - b.pid);
+}
+
+/** What /proc appends to the link to a deleted file. */
+export const DELETED = ' (deleted)';
+
+/** The target of a link in /proc/PID; empty if it cannot be read. */
+export function linkOf(pid: number, name: string): string {
+  try {
+    return readlinkSync(`/proc/${pid}/${name}`);
+  } catch {
+    return '';
   }
-  return records;
+}
+
+/** A path as /proc shows it. Its end need not exist. */
+export function resolvedPath(path: string): string {
+  try {
+    return realpathSync(path);
+  } catch {
+    return dirname(path) === path ? path : join(resolvedPath(dirname(path)), basename(path));
+  }
+}
+
+/** Whether a path means the same to the process. A cluster in a container may have the path of one on the host. */
+export const sharesMounts = (pid: number): boolean => linkOf(pid, 'ns/mnt') === linkOf(process.pid, 'ns/mnt');
+
+/** Finds the supervised processes without the table. Each is a session leader whose stdout is a log in the data directory. */
+export function findByLogs(dataDir: string): readonly ProcessRecord[] {
+  const logs = resolvedPath(join(dataDir, files.logs));
+  return listProcesses().flatMap(({ pid, session, startTime }) => {
+    const output = session === pid ? linkOf(pid, 'fd/1') : '';
+    const name = basename(basename(output, DELETED), '.log');
+    return dirname(output) === logs && name !== 'supervisor' ? { name, pid, startTime } : [];
+  });
 }
 
 /**
@@ -145,14 +180,14 @@ export async function findLeftovers(dataDir: string): Promise<readonly ProcessRe
   return await stillRunning(dataDir, await readProcessTable(join(dataDir, files.processes)));
 }
 
-/** Kills the recorded processes of this data directory that still run, and waits until they are gone. @returns their names */
+/**
+ * Kills the processes of this data directory, including those that a killed supervisor had not recorded yet, and waits until they are gone.
+ * @returns their names
+ */
 export async function killLeftovers(path: string): Promise<string[]> {
-  return await killAndWait(await stillRunning(dirname(path), await readProcessTable(path)));
-}
-
-/** Like `killLeftovers`, but also finds the processes that a killed supervisor had started and not yet recorded. */
-export async function killSupervised(dataDir: string): Promise<void> {
-  await killAndWait(await stillRunning(dataDir, await rebuildProcessTable(dataDir)));
+  const all = [...(await readProcessTable(path)), ...findByLogs(dirname(path))];
+  const running = await stillRunning(dirname(path), all);
+  return await killAndWait([...new Map(running.map((each) => [each.pid, each])).values()]);
 }
 
 /** @returns the names of the killed processes */

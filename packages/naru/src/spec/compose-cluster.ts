@@ -22,6 +22,9 @@ export const KV_METRICS_PORT = 2381;
 const LOOPBACK_BLOCK = 20;
 const LOOPBACK_API_ADDRESS = `127.${LOOPBACK_BLOCK}.0.1`;
 
+const IMAGE_ADVICE =
+  'To run images, delete this cluster with `docker compose down -v`, remove the override for process nodes, and run: docker compose up';
+
 interface ComposeSettings {
   readonly dataDir: string;
   readonly nodes: ComposeNodes;
@@ -108,7 +111,7 @@ function composePlacement({ dataDir, nodes, address, ipv6Address, ipFamily, env 
   return {
     ...common,
     ...network,
-    options: { ...options, nodes: nodeNames.length, runtime: 'process' },
+    options: { ...options, nodes: nodeNames.length, runtime: 'process', imageAdvice: IMAGE_ADVICE },
     nodes: { kind: 'process' },
     expectsJoinedNodes: false,
     podResolver: network.dnsServiceIp,

@@ -1,14 +1,23 @@
 /**
- * The addresses and resource names of a cluster with container nodes. Pure: everything derives from the port base, so that
- * clusters on one host do not collide.
+ * The addresses and resource names of a cluster with container nodes. Pure. The names and the default ranges derive from the
+ * port base, so that clusters on one host do not collide.
  *
  * Each node is a network namespace. A bridge in a separate namespace connects the nodes and the host, which therefore reaches
  * nodes and pods directly. By default the nodes have no route to any other network. The bridge always carries IPv4, over which
  * the nodes reach the API server and registries.
  */
-import { addressAt, familyOf, findOfFamily, formatCidr, parseCidrs, splitDualStack } from '@naru/api';
+import {
+  addressAt,
+  familyOf,
+  findOfFamily,
+  formatCidr,
+  maskedCidr,
+  parseCidrs,
+  splitDualStack,
+  type Cidr,
+} from '@naru/api';
 import { familiesOf, inFamilies, wellKnownServiceIps } from '@naru/embedded/cluster-defaults';
-import type { ClusterOptions } from './options.ts';
+import type { AddressRanges, ClusterOptions } from './options.ts';
 import { PORTS_PER_CLUSTER } from './ports.ts';
 
 export interface ContainerNode {
@@ -83,8 +92,17 @@ const HOST_OFFSET = 254;
 const INGRESS_OFFSET = 253;
 const UNUSED_OFFSET = 252;
 
-function linkOf(family: Link['family'], block: number, nodes: number): Link {
-  const cidrs = parseCidrs({ IPv4: `172.30.${block}.0/24`, IPv6: `fd00:172:30:${block}::/64` }[family]);
+export type NetworkOptions = Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily'> & AddressRanges;
+
+/** The CIDRs of `defaults`, each replaced by the chosen one of its family. Both are dual-stack lists. */
+const chosenOr = (chosen: string | undefined, defaults: string): Cidr[] =>
+  parseCidrs(defaults).map((cidr) =>
+    maskedCidr(parseCidrs(chosen ?? '').find(({ family }) => family === cidr.family) ?? cidr),
+  );
+
+function linkOf(family: Link['family'], { portBase, nodes, nodeCidr }: NetworkOptions): Link {
+  const block = addressBlockOf(portBase);
+  const cidrs = chosenOr(nodeCidr, { IPv4: `172.30.${block}.0/24`, IPv6: `fd00:172:30:${block}::/64` }[family]);
   const at = (offset: number): string => cidrs.map((cidr) => addressAt(cidr, offset)).join();
   return {
     family,
@@ -97,24 +115,24 @@ function linkOf(family: Link['family'], block: number, nodes: number): Link {
 }
 
 /** The IPv6 ranges are unique local addresses, whose digits mirror those of the IPv4 ranges. */
-export function containerNetwork(options: Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily'>): ContainerNetwork {
-  const { portBase, nodes, ipFamily } = options;
+export function containerNetwork(options: NetworkOptions): ContainerNetwork {
+  const { portBase, ipFamily } = options;
   const block = addressBlockOf(portBase);
   const prefix = `naru-${portBase}`;
-  const ranges = (IPv4: string, IPv6: string): string =>
-    parseCidrs(inFamilies(ipFamily, { IPv4, IPv6 })).map(formatCidr).join();
-  const serviceCidr = ranges(`10.${96 + block}.0.0/16`, `fd00:10:${96 + block}::/112`);
-  const { hostAddress, ingressAddress, nodeCidr, nodeAddresses } = linkOf('IPv4', block, nodes);
+  const ranges = (chosen: string | undefined, IPv4: string, IPv6: string): string =>
+    chosenOr(chosen, inFamilies(ipFamily, { IPv4, IPv6 })).map(formatCidr).join();
+  const serviceCidr = ranges(options.serviceCidr, `10.${96 + block}.0.0/16`, `fd00:10:${96 + block}::/112`);
+  const { hostAddress, ingressAddress, nodeCidr, nodeAddresses } = linkOf('IPv4', options);
   return {
     switchNamespace: `${prefix}-switch`,
     hostInterface: prefix,
     hostAddress,
     ingressAddress,
     nodeCidr,
-    links: [...new Set([...familiesOf(ipFamily), 'IPv4' as const])].map((family) => linkOf(family, block, nodes)),
-    podCidr: ranges(`10.${244 - block}.0.0/16`, `fd00:10:${244 - block}::/56`),
+    links: [...new Set([...familiesOf(ipFamily), 'IPv4' as const])].map((family) => linkOf(family, options)),
+    podCidr: ranges(options.podCidr, `10.${244 - block}.0.0/16`, `fd00:10:${244 - block}::/56`),
     serviceCidr,
-    loadBalancerCidr: ranges(`10.160.${4 * block}.0/22`, `fd00:10:160:${block}::/112`),
+    loadBalancerCidr: ranges(options.loadBalancerCidr, `10.160.${4 * block}.0/22`, `fd00:10:160:${block}::/112`),
     ...wellKnownServiceIps(serviceCidr),
     cgroup: `/${prefix}`,
     runFolder: `/run/${prefix}`,

@@ -15,6 +15,8 @@ import { redirectionsOf, type NodeDirectories } from './node-directories.ts';
 import { KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT } from './ports.ts';
 import { toArgs, type ProcessSpec, type Role } from './process-spec.ts';
 
+const KUBE_PROXY_METRICS_PORT = 10_249;
+
 /**
  * The kubelet and kube-proxy flags of a container node, local or joined. Without `pulls`, image garbage collection is disabled,
  * because deleted images could not be pulled again.
@@ -51,6 +53,7 @@ export function containerNodeFlags(
     },
     kubeProxy: {
       'proxy-mode': 'auto',
+      'metrics-bind-address': `${LOOPBACK}:${KUBE_PROXY_METRICS_PORT}`,
       ...unlessReplaced({
         'route-pods': 'true',
         'network-policies': 'enforce',

@@ -3,6 +3,7 @@ import { isIP, isIPv4 } from 'node:net';
 import { join } from 'node:path';
 import {
   ADDON_LIST,
+  addonRoles,
   HOLLOW_NODES_MAX,
   isAddon,
   isDns1123Subdomain,
@@ -65,7 +66,15 @@ export interface JoinedMachineOptions {
   readonly nodeGateway?: string | undefined;
 }
 
-export interface ClusterOptions {
+/** The address ranges of nodes that run images, as dual-stack lists. A family that is left out has the range of the port base. */
+export interface AddressRanges {
+  readonly podCidr?: string | undefined;
+  readonly serviceCidr?: string | undefined;
+  readonly loadBalancerCidr?: string | undefined;
+  readonly nodeCidr?: string | undefined;
+}
+
+export interface ClusterOptions extends AddressRanges {
   /** An absolute path. Holds certificates, kubeconfigs, logs, the store's data and the nodes' state. */
   readonly dataDir: string;
   readonly portBase: number;
@@ -126,6 +135,8 @@ export interface ClusterOptions {
   readonly machines?: MachineList | undefined;
   /** Set in the container of `naru up --runtime docker`, at each start. */
   readonly launcher?: LauncherSettings | undefined;
+  /** Set at each start of a cluster that cannot run or pull images, and never saved: what the user can do about it. */
+  readonly imageAdvice?: string | undefined;
   /** Set on macOS, and never saved. All processes then listen on 127.0.0.1, and no two on one port. */
   readonly portable?: boolean | undefined;
 }
@@ -221,7 +232,8 @@ export const optionFlags = {
     type: 'integer',
     min: 1024,
     max: 65_000,
-    description: "First port of the cluster's port range. The API server listens on this port + 3. (default 6440)",
+    description:
+      "First port of the cluster's port range. The API server listens on this port + 3. Clusters on one host should be a multiple of 100 apart. (default 6440)",
   },
   runtime: {
     option: 'runtime',
@@ -238,6 +250,31 @@ export const optionFlags = {
     values: ipFamilyModes,
     description:
       'IP families of pods and Services: ipv4, ipv6 or dual. Process nodes support only ipv4. An existing cluster can change only from ipv4 to dual. (default ipv4)',
+  },
+  'cluster-cidr': {
+    option: 'podCidr',
+    isShared: true,
+    type: 'list',
+    description:
+      'CIDRs of pod IPs, one per IP family, for nodes that run images. The default follows --port-base, and avoids the routes of the host. (default 10.244.0.0/16)',
+  },
+  'service-cidr': {
+    option: 'serviceCidr',
+    isShared: true,
+    type: 'list',
+    description: 'Like --cluster-cidr, for the cluster IPs of Services. (default 10.96.0.0/16)',
+  },
+  'load-balancer-cidr': {
+    option: 'loadBalancerCidr',
+    isShared: true,
+    type: 'list',
+    description: 'Like --cluster-cidr, for load balancer IPs that are not from a pool. (default 10.160.0.0/22)',
+  },
+  'node-cidr': {
+    option: 'nodeCidr',
+    isShared: true,
+    type: 'list',
+    description: 'Like --cluster-cidr, for the network between the host and its nodes. (default 172.30.0.0/24)',
   },
   listen: {
     option: 'listen',
@@ -270,6 +307,7 @@ export const optionFlags = {
     option: 'disabledAddons',
     isShared: true,
     type: 'list',
+    suggestions: Object.keys(addonRoles),
     check: (value) => (isAddon(value) ? undefined : `must be one of ${ADDON_LIST}`),
     description: `Built-in add-ons to turn off and remove, so that you can install others: ${ADDON_LIST}. Replaces the saved list.`,
   },

@@ -153,6 +153,9 @@ const servingFlags = (pki: string, name: string): Readonly<Record<string, string
   'tls-private-key-file': join(pki, `${name}.key`),
 });
 
+const imageAdviceFlag = ({ options }: Placement): Readonly<Record<string, string>> =>
+  options.imageAdvice === undefined ? {} : { 'image-advice': options.imageAdvice };
+
 function kvProcess(base: Placement & StoreEndpoints, member: StoreMember): ProcessSpec {
   const { name, clientUrl: client, metricsUrl } = member;
   const pki = join(base.pki, 'etcd');
@@ -232,6 +235,7 @@ function apiserverProcess(base: Placement & StoreEndpoints, i: number): ProcessS
     'service-cluster-ip-range': base.serviceCidr,
     ...(publishedNodePorts === undefined ? {} : { 'service-node-port-preferred-range': publishedNodePorts }),
     ...apiserverPolicyFlags,
+    ...(base.nodes.kind === 'process' && imageAdviceFlag(base)),
     ...(base.options.disabledAddons && { 'disable-addons': base.options.disabledAddons }),
   };
   return {
@@ -422,6 +426,7 @@ function localNodeProcesses(base: Placement, i: number, address: string): readon
     ...servingFlags(base.pki, `kubelet-${i}`),
     'client-ca-file': join(base.pki, 'ca.crt'),
     ...(nodeCapacity === undefined ? {} : { 'node-capacity': nodeCapacity }),
+    ...(base.nodes.kind !== 'hollow' && imageAdviceFlag(base)),
     ...settings.kubelet,
   };
   const [node, labels] = [machine?.name ?? nodeName(i), machine?.labels ?? nodeLabels(i)];

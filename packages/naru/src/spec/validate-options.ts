@@ -3,6 +3,7 @@ import { HOLLOW_NODES_MAX } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { isWithin } from '@naru/node/host-paths';
 import { isDisabled } from './addons.ts';
+import { rangeProblems } from './address-ranges.ts';
 import { CONTAINER_NODES_MAX } from './container-network.ts';
 import { chosenPrivatePaths } from './node-directories.ts';
 import type { ClusterOptions, EtcdOptions } from './options.ts';
@@ -173,6 +174,7 @@ export function validateOptions(options: ClusterOptions, given: Given): void {
     ...nodeProblems(options, given),
     ...sharedNodeProblems(options),
     ...familyProblems(options),
+    ...rangeProblems(options),
     ...addonProblems(options),
     ...(options.rootless === undefined ? [] : rootlessProblems(options)),
   ].find((each) => typeof each === 'string');

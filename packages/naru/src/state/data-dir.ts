@@ -66,6 +66,14 @@ export async function claimDataDir(dataDir: string, kind: DataDirKind): Promise<
   };
 }
 
+/** Deletes naru's files from a directory without a cluster, except the keys that the user may have supplied for the next one. */
+export async function removeUnclaimed(dataDir: string): Promise<void> {
+  if (!existsSync(dataDir) || (await readOwnership(dataDir)) !== undefined) return;
+  const found = await findEntries(dataDir, '', layouts.cluster);
+  const preexisting = found.map(({ path }) => path).filter((path) => isKeyToUse(dataDir, path));
+  for (const kind of ['cluster', 'joined-node'] as const) await emptyDataDir(dataDir, { kind, preexisting });
+}
+
 /** A kubelet would let its group read its directory, which has the pods' Secrets. The data directory may not prevent that. */
 export async function protectNodeDirs(dataDir: string, processes: readonly ProcessSpec[]): Promise<void> {
   for (const { args } of processes) {

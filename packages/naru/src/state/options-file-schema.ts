@@ -23,6 +23,8 @@ const hostRuntime = object(
   { required: ['socket', 'cniConfDir', 'name'], additionalProperties: true },
 );
 
+const ranges = { podCidr: string, serviceCidr: string, loadBalancerCidr: string, nodeCidr: string };
+
 export const clusterFileSchema = named(
   'cluster-file',
   object(
@@ -40,6 +42,7 @@ export const clusterFileSchema = named(
       nodeGroups: string,
       runtime: enumOf(containerRuntimes),
       ipFamily: enumOf(ipFamilyModes),
+      ...ranges,
       listen: string,
       listenIpv6: string,
       tlsSans: string,
@@ -74,14 +77,7 @@ export const clusterFileSchema = named(
 );
 
 const network = object(
-  {
-    podCidr: string,
-    serviceCidr: string,
-    loadBalancerCidr: string,
-    dnsServiceIp: string,
-    nodeCidr: string,
-    cni: enumOf(cniModes),
-  },
+  { ...ranges, dnsServiceIp: string, cni: enumOf(cniModes) },
   { required: ['podCidr', 'serviceCidr', 'loadBalancerCidr', 'dnsServiceIp'], additionalProperties: true },
 );
 
@@ -177,7 +173,13 @@ export const dockerFileSchema = named(
       name: nonEmptyString,
       dataDir: nonEmptyString,
       options: object(
-        { portBase: integer({ minimum: 0, maximum: 65_535 }), nodePorts: string, egress: boolean, listen: string },
+        {
+          portBase: integer({ minimum: 0, maximum: 65_535 }),
+          nodePorts: string,
+          egress: boolean,
+          listen: string,
+          ...ranges,
+        },
         { required: ['portBase', 'nodePorts', 'egress'], additionalProperties: true },
       ),
     },

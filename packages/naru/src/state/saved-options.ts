@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { findLostRange, onlyRanges, rangesOf } from '../spec/address-ranges.ts';
 import type { MachineSpec } from '../spec/cluster-spec.ts';
 import { files, optionsFiles, type DataDirKind } from '../spec/data-dir-layout.ts';
 import { mergeExtraConfig } from '../spec/extra-config.ts';
@@ -57,6 +58,18 @@ export const fixedOptionError = (dataDir: string, flag: string, value: string | 
     `--${flag} cannot be changed: the cluster in ${dataDir} was created with --${flag} ${value}; choose another --data-dir, or delete the cluster with \`naru reset\``,
   );
 
+/**
+ * Pods, Services and Nodes keep their addresses, so a cluster can only gain the ranges of a second family.
+ * @throws UsageError if `options` change a range of `before`
+ */
+export function withFixedRanges(before: ClusterOptions, options: ClusterOptions): ClusterOptions {
+  const [old, now] = [rangesOf(before), rangesOf(options)];
+  const lost = findLostRange(old, now);
+  if (lost !== undefined) throw fixedOptionError(options.dataDir, lost.flag, old[lost.option] ?? '');
+  // The saved spelling stays, so that control-plane machines agree.
+  return findLostRange(now, old) === undefined ? { ...options, ...onlyRanges(before) } : options;
+}
+
 /** Keeps the options of later releases too. */
 function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {}): ClusterOptions {
   const combine = <T extends object>(saved?: T, given?: T): T | undefined =>
@@ -109,6 +122,7 @@ export const kindOf = (dataDir: string): DataDirKind | undefined =>
 export async function saveOptions({
   machines: _savedApart,
   portable: _detected,
+  imageAdvice: _derived,
   ...options
 }: ClusterOptions): Promise<void> {
   await writeOptionsFile(join(options.dataDir, files.cluster), options);

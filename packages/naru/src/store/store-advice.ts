@@ -89,6 +89,13 @@ export function describeCorruption(
   return `the store rejects writes because the CORRUPT alarm is raised for ${listNames(names)}. To clear it:\n  ${remedy}`;
 }
 
+/** Undefined if no member has the NOSPACE alarm. */
+export function describeFullStore(statuses: readonly StoreStatus[], { logs }: StoreCommands): string | undefined {
+  const full = statuses.find(({ alarms }) => alarms.includes('NOSPACE'));
+  if (full === undefined) return undefined;
+  return `the store accepts only deletes, because it has reached its quota or its disk is nearly full. Delete large objects, or free disk space.\n  To see which limit: ${logs(full.member)}`;
+}
+
 /** The store repair commands to suggest to the user, in their `naru` or Docker Compose form. */
 export function storeCommands({ place, options }: Topology, context: CommandContext): StoreCommands {
   if (place.kind === 'compose') return composeCommands;

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { clientTlsOptions, syncDirectory, UsageError } from '@naru/component';
-import { removeTree } from '@naru/node';
+import { guardTemporary, removeTree } from '@naru/node';
 import { Agent } from 'undici';
 import { NotRunningError, RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
@@ -52,6 +52,7 @@ export async function withTemporaryFile<T>({ env }: CommandContext, use: (file: 
   const directory = await mkdtemp(resolve(env['TMPDIR'] || tmpdir(), 'naru-backup-')).catch((cause: Error) => {
     throw new RefusedError(`failed to create a temporary directory: ${cause.message}`, { cause });
   });
+  using _guard = guardTemporary(directory);
   try {
     return await use(join(directory, 'snapshot.db'));
   } finally {

@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { DirectoryInUseError, lockDirectory } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { ControlClient } from './control-client.ts';
+import { endDeletedCluster, markIfRecreated } from './deleted-data-dir.ts';
 
 /** How long another command may hold the lock without answering, as a supervisor does while it sets up the host. */
 const WAIT_MS = 30_000;
@@ -44,12 +45,14 @@ async function removeCreated(dataDir: string, first: string): Promise<void> {
  * @throws RefusedError if another process keeps the lock
  */
 export async function lockDataDir(dataDir: string, waitMs = WAIT_MS): Promise<AsyncDisposable | undefined> {
+  await endDeletedCluster(dataDir);
   const client = new ControlClient(dataDir);
   for (const deadline = performance.now() + waitMs; !(await client.isRunning(waitMs)); await delay(POLL_MS)) {
     const created = await mkdir(dataDir, { recursive: true, mode: 0o700 });
     try {
       const held = new AsyncDisposableStack();
       held.use(await lockDirectory(dataDir));
+      held.use(markIfRecreated(dataDir));
       if (created !== undefined) held.defer(async () => await removeCreated(dataDir, created));
       return held;
     } catch (error) {

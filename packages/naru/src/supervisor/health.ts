@@ -14,6 +14,8 @@ const HEALTH_TIMEOUT_MS = 2_000;
 interface NodeState {
   readonly name: string;
   readonly state: 'running' | 'no network plugin' | 'not ready' | 'unavailable';
+  /** Why it is not ready or unavailable. */
+  readonly reason?: string;
 }
 
 /** Runs health checks against a cluster's processes, using the cluster's certificates. */
@@ -77,7 +79,7 @@ export class HealthProbe implements AsyncDisposable {
 
   async #get(path: string): Promise<string> {
     const { statusCode, text } = await this.fetch(`${this.#endpoints.server}/api/v1/${path}`, this.#cluster.current);
-    if (statusCode !== 200) throw new Error(`${path}: ${statusCode}`);
+    if (statusCode !== 200) throw new Error(statusMessageOf(text) ?? `status ${statusCode}`);
     return text;
   }
 
@@ -112,10 +114,13 @@ export class HealthProbe implements AsyncDisposable {
         const { name } = node.metadata;
         // After a restart, a node's last address may belong to another node.
         const isUnique = addresses.filter((each) => each === addresses[i]).length === 1;
-        if (!isUnique || !(await this.#succeeds(`nodes/${name}/proxy/healthz`))) return { name, state: 'unavailable' };
+        if (!isUnique) return { name, state: 'unavailable', reason: 'another node has its address' };
+        const failure = await this.#get(`nodes/${name}/proxy/healthz`).then(() => undefined, messageOf);
+        if (failure !== undefined)
+          return { name, state: 'unavailable', reason: `cannot reach its kubelet at ${addresses[i]}: ${failure}` };
         if (awaitsNetworkPlugin(node, this.#endpoints.options?.cni)) return { name, state: 'no network plugin' };
-        const isTainted = node.spec?.taints?.some(({ key }) => notReadyTaints.includes(key)) === true;
-        return { name, state: isReady(node) && !isTainted ? 'running' : 'not ready' };
+        const reason = whyNotReady(node);
+        return reason === undefined ? { name, state: 'running' } : { name, state: 'not ready', reason };
       }),
     );
   }
@@ -182,6 +187,20 @@ const notReadyTaints: readonly string[] = [wellKnownTaints.notReady, wellKnownTa
 
 const isReady = ({ status }: NodeObject): boolean =>
   status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') === true;
+
+function whyNotReady(node: NodeObject): string | undefined {
+  if (!isReady(node)) return findCondition(node.status?.conditions, 'Ready')?.message ?? 'it is not Ready';
+  const taint = node.spec?.taints?.find(({ key }) => notReadyTaints.includes(key));
+  return taint && `it still has the taint ${taint.key}`;
+}
+
+function statusMessageOf(body: string): string | undefined {
+  try {
+    return (JSON.parse(body) as { readonly message?: string }).message;
+  } catch {
+    return undefined;
+  }
+}
 
 const awaitsNetworkPlugin = ({ status }: NodeObject, cni: ClusterOptions['cni']): boolean =>
   cni === 'none' && findCondition(status?.conditions, 'Ready')?.message?.includes('NetworkReady=false') === true;

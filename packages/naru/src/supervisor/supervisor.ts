@@ -1,14 +1,17 @@
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { NODE_DOWN_ANNOTATION } from '@naru/api';
 import { messageOf, type Logger } from '@naru/component';
+import { unmountTree } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import { installedVersion } from '../base/installation.ts';
 import { memoryLimitBytes, OomKills } from '../base/machine-memory.ts';
 import { COMPACT, CompactProcess } from '../process/compact-process.ts';
 import { processCommand, type ComponentCommand } from '../process/component-command.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from '../process/managed-process.ts';
-import { NodeCleanup } from '../process/node-cleanup.ts';
+import { NodeCleanup, volumeDirectories } from '../process/node-cleanup.ts';
+import { killPodProcesses } from '../process/pod-processes.ts';
 import { adoptedHandle, STOP_GRACE_MS, terminate } from '../process/process-handle.ts';
 import { processStartTime, writeProcessTable, type ProcessRecord } from '../process/process-table.ts';
 import { carriesTraffic, overlapProcess, replaceProcess } from '../process/replace-process.ts';
@@ -118,6 +121,8 @@ const stopOrder: readonly (readonly ProcessSpec['role'][])[] = [
 export class Supervisor implements AsyncDisposable {
   /** Shown in the status. */
   agreement: AgreementStatus | undefined;
+  /** Set before the stop, if the data directory is being deleted or was moved. */
+  hasLostDataDir = false;
   readonly #options: SupervisorOptions;
   readonly #processes: Map<string, ManagedProcess>;
   readonly #compact: CompactProcess;
@@ -429,18 +434,29 @@ export class Supervisor implements AsyncDisposable {
     await Promise.all(this.#loops);
     await releaseReserve(this.#options.dataDir);
     // Pods outlive a killed or paused containerd, and cannot be stopped without it.
-    for (const each of this.#withRoles(['containerd'])) if (!each.resume()) each.start();
+    const runtimes = this.#withRoles(['containerd']);
+    for (const each of runtimes) if (!each.resume()) each.start();
     const nodes = Promise.all(
       this.#withRoles(['kubelet']).map(async (each) => {
         await each.stop(STOP_GRACE_MS);
-        return await this.#cleanup.run(each.spec, this.logFile(each.spec.name));
+        if (!this.hasLostDataDir || runtimes.length === 0)
+          return await this.#cleanup.run(each.spec, this.logFile(each.spec.name));
+        // containerd cannot stop a sandbox without its files. The release of the host kills the containers.
+        return await Promise.all(volumeDirectories([each.spec]).map(unmountTree)).then(
+          () => [],
+          (error: unknown) => [messageOf(error)],
+        );
       }),
     );
     await Promise.race([nodes, delay(CONTROLLERS_OVERLAP_MS, undefined, { ref: false })]);
     await this.#stopRoles(['scheduler', 'controller-manager']);
     const errors = (await nodes).flat();
+    // The cleanup knows nothing of containers whose files were deleted.
+    await killPodProcesses(this.#options.dataDir, 'all');
     for (const roles of stopOrder) await this.#stopRoles(roles);
     await this.#tableWrite;
+    // The next start would take it for the user's file.
+    if (this.hasLostDataDir) await rm(join(this.#options.dataDir, files.processes), { force: true });
     return errors;
   }
 

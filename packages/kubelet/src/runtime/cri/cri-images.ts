@@ -1,5 +1,5 @@
 import { messageOf } from '@naru/component';
-import { RuntimeError, StartError } from '../../errors.ts';
+import { GrpcStatusError, RuntimeError, StartError } from '../../errors.ts';
 import type {
   AuthConfig,
   Image,
@@ -15,6 +15,7 @@ import { sandboxMessage } from './sandbox-message.ts';
 
 interface ImageMessage {
   readonly id: string;
+  readonly size: number;
   /** Null if the image's user is a name, or is not set. */
   readonly uid?: Int64Value | null;
   readonly username: string;
@@ -59,6 +60,7 @@ export class CriImages implements ImageService, ImageStore {
     const uid = found.uid ?? undefined;
     return {
       id: found.id,
+      sizeBytes: found.size,
       ...(uid === undefined ? {} : { uid: uid.value }),
       ...(found.username === '' ? {} : { username: found.username }),
     };
@@ -101,7 +103,11 @@ export class CriImages implements ImageService, ImageStore {
       await this.#client.call('ImageService', 'PullImage', request, { timeoutMs: 0 });
     } catch (error) {
       const isName = error instanceof RuntimeError && error.code === 'invalid-argument';
-      throw new StartError(isName ? 'InvalidImageName' : 'ErrImagePull', messageOf(error), { cause: error });
+      // As upstream, the status code is shown unless it is Unknown.
+      const hasCode = error instanceof GrpcStatusError && error.statusName !== 'Unknown';
+      throw new StartError(isName ? 'InvalidImageName' : 'ErrImagePull', hasCode ? error.goMessage : messageOf(error), {
+        cause: error,
+      });
     }
   }
 }

@@ -8,6 +8,13 @@ const helloMain = fileURLToPath(import.meta.resolve('#kubelet/src/hello/main.ts'
 
 /** The process runtime's image service. The built-in hello image is always present, and no other image can be pulled. */
 export class ProcessImages implements ImageService {
+  readonly #advice: string;
+
+  /** @param advice how to get nodes that run images */
+  constructor(advice = 'To run images, use container nodes') {
+    this.#advice = advice;
+  }
+
   async imageStatus(image: string): Promise<Image | undefined> {
     return parseImage(image).name === HELLO_IMAGE ? { id: image } : undefined;
   }
@@ -16,7 +23,7 @@ export class ProcessImages implements ImageService {
     throw new StartError(
       'ErrImageNeverPull',
       `Container image ${JSON.stringify(image)} cannot be pulled: the process runtime does not run images other than ${HELLO_IMAGE}. ` +
-        `Use container nodes (--runtime containerd, or docker compose), or set the container's command to a program on the host`,
+        `A container with a command runs as a program on the host. ${this.#advice}`,
     );
   }
 }

@@ -1,7 +1,7 @@
 /** Runs a Compose service that consists of one component. */
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
-import { once } from 'node:events';
+import { addAbortListener, once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
@@ -135,7 +135,7 @@ async function runKubelet(spec: ProcessSpec, command: ComponentCommand, context:
   if (signal.aborted) return 0;
   const [program, ...first] = command(spec.package);
   const kubelet = spawn(program, [...first, ...spec.args], { env, stdio: 'inherit' });
-  signal.addEventListener('abort', () => kubelet.kill('SIGTERM'), { once: true });
+  addAbortListener(signal, () => kubelet.kill('SIGTERM'));
   const [code] = (await once(kubelet, 'exit')) as [number | null];
   // After a crash, skip the cleanup so that the engine restarts the container immediately.
   if (!signal.aborted) return code ?? 1;

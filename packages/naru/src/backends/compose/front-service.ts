@@ -70,7 +70,9 @@ The cluster is ready. In another terminal:
   docker compose cp naru:/naru/admin.kubeconfig .
   kubectl --kubeconfig admin.kubeconfig apply -f examples/hello.yaml${isDisabled('ingress', options) ? '' : ingress}
 
-  docker compose kill "$(docker compose exec -T naru naru leader)"     # kill the leader, and watch the failover here`;
+  docker compose kill "$(docker compose exec -T naru naru leader)"     # kill the leader, and watch the failover here
+
+This host cannot reach a Service's EXTERNAL-IP. Use its NodePort on 127.0.0.1, or kubectl port-forward.`;
 }
 
 /** The engine publishes a port from the container's own address, so the dashboard cannot listen on the container's loopback. */

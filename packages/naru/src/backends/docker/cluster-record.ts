@@ -6,13 +6,14 @@ import { join } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { validate } from '@naru/component/configuration';
 import { files } from '../../spec/data-dir-layout.ts';
+import type { AddressRanges } from '../../spec/options.ts';
 import { dockerFileSchema } from '../../state/options-file-schema.ts';
 
 const RECORD_FILE = 'docker.json';
 export const credentialFiles = [files.adminKubeconfig, files.adminPem, files.monitoringPem] as const;
 
 /** The options that the launcher needs. The others are saved in the volume. */
-export interface LaunchOptions {
+export interface LaunchOptions extends AddressRanges {
   readonly portBase: number;
   readonly nodePorts: string;
   readonly egress: boolean;

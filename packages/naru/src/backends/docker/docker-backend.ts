@@ -2,6 +2,7 @@
  * A cluster in Docker. Most commands are passed on to naru in the container, which may be of another release. This backend must
  * work on macOS and Windows, so it uses only the `docker` command and portable file operations.
  */
+import { addAbortListener } from 'node:events';
 import { UsageError } from '@naru/component';
 import { formatFlags } from '../../base/command-line.ts';
 import { RefusedError } from '../../base/errors.ts';
@@ -120,7 +121,7 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
     async logs(name, { follows }) {
       if (name !== SUPERVISOR_LOG) return await run();
       const started = cluster.docker.start(['logs', `--follow=${follows}`, cluster.name]);
-      signal.addEventListener('abort', () => started.child.kill(), { once: true });
+      addAbortListener(signal, () => started.child.kill());
       const result = await relay(started, context);
       return signal.aborted ? 0 : result;
     },

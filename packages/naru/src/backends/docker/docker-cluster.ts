@@ -4,6 +4,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { writeDurably } from '@naru/component';
+import { guardScript } from '@naru/node';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import { LAUNCHER_VARIABLE, type LauncherSettings } from '../../base/launcher-settings.ts';
 import { onEachSignal } from '../../base/stop-signals.ts';
@@ -25,9 +26,7 @@ export interface ContainerInfo {
  * `docker exec` does not pass on signals, and its process outlives the client. This script runs its arguments, and sends them
  * SIGTERM for each line of input and at the end of the input.
  */
-const SIGNALS_FROM_INPUT = `exec 3<&0
-{ while read -r _; do kill $$; done; kill $$; } <&3 > /dev/null 2>&1 &
-exec "$@" < /dev/null 3<&-`;
+const SIGNALS_FROM_INPUT = `exec 3<&0 </dev/null; ${guardScript('terminate')}`;
 
 /** The command line of naru in the container. */
 export const innerCommand = (args: readonly string[]): readonly string[] => [

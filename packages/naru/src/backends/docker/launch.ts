@@ -11,6 +11,7 @@ import { backgroundLines, exampleCommands } from '../../daemon/start-banner.ts';
 import { eachLine } from '../../host/docker-cli.ts';
 import { missingAddress } from '../../host/port-conflict.ts';
 import { refuseMissing } from '../../host/requirements.ts';
+import { onlyRanges } from '../../spec/address-ranges.ts';
 import { DOCKER_HOST_NAME } from '../../spec/host-name.ts';
 import { POOL_NEEDS_CONTAINER_NODES } from '../../spec/load-balancer-pool.ts';
 import { defaultOptions } from '../../spec/options.ts';
@@ -59,6 +60,7 @@ function resolveLaunchOptions({ record, dataDir }: DockerCluster, { chosen, node
   if (saved !== undefined && portBase !== saved.portBase) throw fixedOptionError(dataDir, 'port-base', saved.portBase);
   const listen = (chosen.listen ?? saved?.listen) || undefined;
   const options = {
+    ...onlyRanges(saved ?? chosen),
     portBase,
     nodePorts: nodePorts ?? saved?.nodePorts ?? defaultNodePorts(portBase),
     egress: chosen.egress ?? saved?.egress ?? true,
@@ -87,7 +89,7 @@ async function createContainer(
   if (previous !== undefined && previous !== image) await docker.output(['rmi', previous]).catch(() => undefined);
   const label = `${DATA_DIR_LABEL}=${cluster.dataDir}`;
   await docker.output(['volume', 'create', `--label=${label}`, name]);
-  const gateway = await ensureNetwork(docker, { name, label, portBase: options.portBase });
+  const gateway = await ensureNetwork(docker, { ...options, name, label });
   // An engine in a virtual machine resolves the name itself, and its gateway is not the user's host.
   const isOnHost = process.platform === 'linux' && (await readEngineInfo(docker)).OperatingSystem !== 'Docker Desktop';
   const stopTimeout = env['NARU_STOP_TIMEOUT'] || STOP_TIMEOUT_SECONDS;

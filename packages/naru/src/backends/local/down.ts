@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { mountsBelow, unmountBelow } from '@naru/node';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
@@ -11,12 +10,13 @@ import { isInNamespaces } from '../../host/rootless/namespace-processes.ts';
 import { isOutsideNamespaces } from '../../host/rootless/rootless-options.ts';
 import { stopNamespaces } from '../../host/rootless/rootlesskit.ts';
 import { findUnit } from '../../host/systemd/installed-unit.ts';
+import { volumeDirectories } from '../../process/node-cleanup.ts';
 import { processStartTime } from '../../process/process-table.ts';
-import { flagValue, type ProcessSpec } from '../../spec/process-spec.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
 import { lastGoodMachine, lastGoodOptions } from '../../state/saved-options.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import { lockDataDir } from '../../supervisor/data-dir-lock.ts';
+import { endDeletedCluster } from '../../supervisor/deleted-data-dir.ts';
 
 /** How long to wait for the supervisor to exit after its child processes have exited. */
 const EXIT_TIMEOUT_MS = 120_000;
@@ -54,14 +54,6 @@ export async function stopUnit({ dataDir, env, remark }: CommandContext): Promis
   }
 }
 
-/** The directories under which the kubelets in `processes` mount volumes. */
-function volumeDirectories(processes: readonly ProcessSpec[]): readonly string[] {
-  return processes.flatMap(({ role, args }) => {
-    const root = flagValue(args, 'root-dir');
-    return role !== 'kubelet' || root === undefined ? [] : [join(root, 'pods'), join(root, 'plugins', 'kubernetes.io')];
-  });
-}
-
 /**
  * Stops everything that runs from a data directory, even if its supervisor was killed or an earlier shutdown failed.
  * @returns an error message for each remaining process or mount; undefined if there was nothing to stop
@@ -71,6 +63,7 @@ export async function stopMachine(
   context: CommandContext,
 ): Promise<readonly string[] | undefined> {
   const { dataDir } = context;
+  const wasDeleted = await endDeletedCluster(dataDir);
   const client = new ControlClient(dataDir);
   // In the namespaces of a cluster without root, the command that started this one holds the lock.
   const tryLock = async (): Promise<AsyncDisposable | undefined> =>
@@ -87,7 +80,7 @@ export async function stopMachine(
   }
   if (ofSupervisor !== undefined && ofSupervisor.length > 0) return ofSupervisor;
   const machine = await lastGoodMachine(dataDir);
-  if (machine === undefined) return ofSupervisor;
+  if (machine === undefined) return ofSupervisor ?? (wasDeleted ? [] : undefined);
   const ofPods = ofSupervisor ?? (await stopLeftovers(machine, graceMs, context));
   const mounted = volumeDirectories(machine.processes).filter((each) => mountsBelow(each).length > 0);
   try {

@@ -166,7 +166,7 @@ async function joinAsNode(
   const address = options.findsIp === true ? undefined : options.nodeIp;
   if (
     !(await isTakingOver(request, context)) &&
-    !(await clearForStart(machine, { address: ['node-ip', address], portBase: 0 }, context))
+    !(await clearForStart(machine, { address: ['node-ip', address], portBase: undefined }, context))
   )
     return 1;
   print(`joining ${options.server} as ${options.nodeName} (${nodeIpsOf(options)})`);

@@ -15,6 +15,7 @@ import { backupSettings, type BackupOptions } from '../../spec/options.ts';
 import { emptyDataDir, readOwnership } from '../../state/data-dir.ts';
 import { lastGoodMachine, lastGoodOptions } from '../../state/saved-options.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
+import { endDeletedCluster } from '../../supervisor/deleted-data-dir.ts';
 import { undoMerges } from '../operations/merge-kubeconfig.ts';
 import { stopMachine, stopUnit } from './down.ts';
 
@@ -58,6 +59,7 @@ async function releaseHost(context: CommandContext): Promise<void> {
 
 async function deleteMachine(context: CommandContext): Promise<void> {
   const { dataDir } = context;
+  await endDeletedCluster(dataDir);
   const ownership = await readOwnership(dataDir);
   if (ownership === undefined) {
     await stopUnit(context);

@@ -2,12 +2,13 @@
 import { join } from 'node:path';
 import { RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
+import { describeOverlaps, refuseRangesOfOthers } from '../../host/network/route-overlaps.ts';
 import { describePortConflict, requireAddress } from '../../host/port-conflict.ts';
 import { findLeftovers, killLeftovers } from '../../process/process-table.ts';
 import type { MachineSpec } from '../../spec/cluster-spec.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
-import { protectNodeDirs } from '../../state/data-dir.ts';
+import { protectNodeDirs, readOwnership } from '../../state/data-dir.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
 import { checkComponentFlags } from '../../supervisor/check-config.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
@@ -39,24 +40,26 @@ export interface Needs {
   /** The flag that has set an address of this host, and its value. */
   readonly address: Parameters<typeof requireAddress>;
   /** See `describePortConflict`. */
-  readonly portBase: number;
+  readonly portBase: number | undefined;
   readonly otherPorts?: Parameters<typeof describePortConflict>[2];
 }
 
 /**
- * Kills the processes of an earlier supervisor, whose pods keep running, and checks the address, the disk and the ports.
+ * Kills the processes of an earlier supervisor, whose pods keep running, and checks the address, the disk, the routes and the ports.
  * @returns false after it has printed a port conflict
  */
 export async function clearForStart(
-  { processes }: MachineSpec,
+  { processes, nodes }: MachineSpec,
   needs: Needs,
-  { dataDir, print }: CommandContext,
+  { dataDir, print, remark }: CommandContext,
 ): Promise<boolean> {
   const leftovers = await killLeftovers(join(dataDir, files.processes));
   if (leftovers.length > 0) print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
   await requireAddress(...needs.address);
   const full = await describeFullDisk(dataDir);
   if (full !== undefined) throw new RefusedError(full);
+  await refuseRangesOfOthers(nodes, dataDir);
+  for (const line of await describeOverlaps(nodes)) remark(line);
   const taken = await describePortConflict(processes, needs.portBase, needs.otherPorts);
   if (taken !== undefined) print(taken);
   return taken === undefined;
@@ -79,6 +82,8 @@ export async function commitOptions<T extends MachineSpec['options'] & Parameter
   const added = options.extraConfig?.filter((each) => before?.extraConfig?.includes(each) !== true) ?? [];
   await checkComponentFlags(processes, added, context);
   await check?.();
+  if ((await readOwnership(context.dataDir)) === undefined)
+    throw new RefusedError(`${context.dataDir} was deleted during the start`);
   await save(options);
   for (const line of optionChanges(before ?? options, options)) context.print(`changed ${line}`);
   await protectNodeDirs(context.dataDir, processes);

@@ -7,6 +7,7 @@ import { commandLine, formatTable, withCommands, type CommandContext } from '../
 import { monitoredWorker } from '../../daemon/monitoring/monitored-machine.ts';
 import { describePendingRemovals } from '../../daemon/nodes/node-remover.ts';
 import { describeCauses } from '../../daemon/progress.ts';
+import { describeOverlaps } from '../../host/network/route-overlaps.ts';
 import { savedRefusal } from '../../membership/control-plane/machine-agreement.ts';
 import { describeSurvival } from '../../membership/control-plane/survival.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
@@ -101,6 +102,8 @@ export async function status(context: CommandContext): Promise<void> {
   for (const line of formatTable(await supervisedRows(processes, topology, statuses))) print(line);
   const causes = await describeCauses(context);
   for (const line of causes) remark(line);
+  const machine = joined ? describeJoinedNode(joined) : topology;
+  for (const line of machine ? await describeOverlaps(machine.nodes) : []) remark(line);
   if (joined) {
     const { otherCertificates } = monitoredWorker(describeJoinedNode(joined));
     remark(

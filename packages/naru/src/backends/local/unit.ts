@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { delimiter, isAbsolute, join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { withSystemPath } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
-import { withSystemPath } from '../../base/programs.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { currentUnitText, findUnit, InstalledUnit } from '../../host/systemd/installed-unit.ts';
 import { ServiceManager } from '../../host/systemd/service-manager.ts';

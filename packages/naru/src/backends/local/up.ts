@@ -11,7 +11,9 @@ import { superviseCluster, supervisedCluster } from '../../daemon/cluster-daemon
 import { backgroundLines, printReady } from '../../daemon/start-banner.ts';
 import { networksOf, withListenIpv6 } from '../../host/host-addresses.ts';
 import { refuseOtherOwner } from '../../host/machine-claim.ts';
+import { imageAdvice } from '../../host/image-advice.ts';
 import { requireIngressProxy } from '../../host/ingress-proxy.ts';
+import { chooseRanges } from '../../host/network/route-overlaps.ts';
 import { openNodeHost } from '../../host/open-node-host.ts';
 import { checkHostRuntime, chooseHostRuntime } from '../../host/remote-runtime/runtime-checks.ts';
 import { missingForEgress, missingForIpv6, refuseMissing } from '../../host/requirements.ts';
@@ -30,7 +32,8 @@ import { describeMemoryShortage } from '../../spec/memory-budget.ts';
 import { describeCluster, type Topology } from '../../spec/topology.ts';
 import { validateOptions, validatePlatform } from '../../spec/validate-options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
-import { resolveOptions, saveOptions } from '../../state/saved-options.ts';
+import { resolveOptions, saveOptions, withFixedRanges } from '../../state/saved-options.ts';
+import { memberDataDirs } from '../../store/member-launch.ts';
 import { refuseUnreadableData } from '../../supervisor/check-config.ts';
 import { lockDataDir } from '../../supervisor/data-dir-lock.ts';
 import type { UpRequest } from '../backend.ts';
@@ -55,6 +58,22 @@ async function resolveStart(
   validateOptions(options, { kv: chosen.kv !== undefined, endpoint, registryFlag: hostRuntime.registryFlag });
   // A saved pool is not checked again, so that the cluster also starts while its network is down.
   return (chosen.loadBalancerPool ?? chosen.listen) === undefined ? options : withCheckedPool(options, networksOf);
+}
+
+/** Without cluster.json, an external etcd or a restored snapshot may still hold addresses of the default ranges. */
+const hasEmptyStore = (options: ClusterOptions): boolean =>
+  options.etcd === undefined && !memberDataDirs(describeCluster(options).processes).some((each) => existsSync(each));
+
+async function withRanges(
+  requested: ClusterOptions,
+  before: ClusterOptions | undefined,
+  { print }: CommandContext,
+): Promise<ClusterOptions> {
+  if (before !== undefined) return withFixedRanges(before, requested);
+  if (!hasEmptyStore(requested)) return requested;
+  const { options, notes } = await chooseRanges(requested);
+  for (const line of notes) print(line);
+  return options;
 }
 
 /** Contacts the host's runtime, if the cluster uses one. */
@@ -107,11 +126,14 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   if (request.existing && !exists()) throw new UsageError(`--existing: no cluster found in ${dataDir}`);
   await using lock = await lockDataDir(dataDir);
   const before = exists() ? await resolveOptions(dataDir, {}) : undefined;
-  const options = await resolveStart(request, context);
+  const options = await withRanges(await resolveStart(request, context), before, context);
   if (lock === undefined)
     return await reportRunning('cluster', request, optionChanges(before ?? options, options), context);
 
-  const topology = describeCluster(await withHostRuntime(options, request, context));
+  const topology = describeCluster({
+    ...(await withHostRuntime(options, request, context)),
+    imageAdvice: imageAdvice(options, context),
+  });
   // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
   if (options.egress === true) refuseMissing('--egress', missingForEgress(env));
   if (options.ipFamily !== undefined)
@@ -127,7 +149,8 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   if (!needsNamespaces) await stopDroppedNodes(previous, topology, context);
   const takesOver = await isTakingOver(request, context);
   const otherPorts = needsNamespaces ? fixedPorts(topology) : [];
-  const needs: Needs = { address: ['listen', options.listen], portBase: options.portBase, otherPorts };
+  const portBase = before === undefined ? options.portBase : undefined;
+  const needs: Needs = { address: ['listen', options.listen], portBase, otherPorts };
   if (!takesOver && !(await clearForStart(topology, needs, context))) return 1;
   await checkStore(topology, context);
   const shortage = describeMemoryShortage(topology.processes, memoryLimitBytes());

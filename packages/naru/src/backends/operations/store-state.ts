@@ -10,6 +10,7 @@ import {
   describeCorruption,
   describeDegraded,
   describeFailedQuorum,
+  describeFullStore,
   describeSilence,
   storeCommands,
 } from '../../store/store-advice.ts';
@@ -25,7 +26,7 @@ export function storeColumn(members: readonly StoreStatus[], name: string): stri
   return member === undefined ? '' : describeStatus(member);
 }
 
-/** Warnings, with repair commands, if the built-in store is degraded, has no quorum or is corrupt. */
+/** Warnings, with repair commands, if the built-in store is degraded, corrupt or full, or has no quorum. */
 export function storeAdvice(
   topology: Topology,
   { statuses: members, members: entries, silent: allSilent = [] }: StoreState,
@@ -46,6 +47,7 @@ export function storeAdvice(
   return [
     members.length >= quorumOf(total) ? degraded : unavailable,
     describeCorruption(members, total, commands),
+    describeFullStore(members, commands),
   ].filter((each) => each !== undefined);
 }
 

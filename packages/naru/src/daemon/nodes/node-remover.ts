@@ -8,6 +8,7 @@ import type { Topology } from '../../spec/topology.ts';
 import { readNodeRemovals, saveNodeRemovals, type NodeRemoval } from '../../state/node-removals.ts';
 import { shortList } from '../progress.ts';
 import { removeNode, syncCordon } from './remove-node.ts';
+import { VolumeReclaimer } from './volume-reclaimer.ts';
 
 /** The longest time by which the removal delays a start. */
 const WAIT_MS = 15_000;
@@ -38,25 +39,32 @@ export class NodeRemover implements AsyncDisposable {
   readonly #pending = new Map<string, NodeRemoval>();
   /** The removed nodes that are not reported yet. */
   readonly #removed: string[] = [];
+  /** The other lines that wait for `report`. */
+  readonly #notes: string[] = [];
+  readonly #volumes: VolumeReclaimer;
   #print: ((line: string) => void) | undefined;
 
   constructor(topology: Topology, signal: AbortSignal) {
     signal.addEventListener('abort', () => this.#stop.abort(), { once: true });
     this.#topology = topology;
+    this.#volumes = new VolumeReclaimer(topology, (line) =>
+      this.#print ? this.#print(line) : void this.#notes.push(line),
+    );
     this.#done = this.#run();
   }
 
   /** Waits a limited time, and prints the outcome. Later removals are printed as they happen. */
   async report(print: (line: string) => void): Promise<void> {
-    await Promise.race([this.#done, this.#pause(WAIT_MS)]);
+    await Promise.race([Promise.all([this.#done, this.#volumes.start(this.#stop.signal)]), this.#pause(WAIT_MS)]);
     this.#print = print;
     this.#printRemoved();
-    for (const line of describePendingRemovals([...this.#pending.values()])) print(line);
+    for (const line of [...this.#notes, ...describePendingRemovals([...this.#pending.values()])]) print(line);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort();
     await this.#done;
+    await this.#volumes[Symbol.asyncDispose]();
   }
 
   async #pause(ms: number): Promise<void> {
@@ -92,6 +100,8 @@ export class NodeRemover implements AsyncDisposable {
     const { signal } = this.#stop;
     await using client = await adminClient(options.dataDir, server);
     await client.raw('GET', '/version', { signal });
+    // A released volume is deleted as soon as its Node is gone.
+    await this.#volumes.start(signal);
     const running = new Set(processes.flatMap(registeredNodes));
     // All are cordoned first, so that no pod moves from one dropped node to another.
     const cordoned = new Map<string, Stored<Node>>();

@@ -9,6 +9,7 @@ import { writeDurably, type Logger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { readOrEmpty } from '@naru/node';
 import { findLeftovers } from '../../process/process-table.ts';
+import { slirp } from '../../spec/address-ranges.ts';
 import { containerNetwork } from '../../spec/container-network.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { HOST_NAME } from '../../spec/host-name.ts';
@@ -16,7 +17,7 @@ import type { Topology } from '../../spec/topology.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { PortPublisher, RootlessKitPorts, type Port } from './port-publisher.ts';
 import { CGROUP_ROOT } from './rootless-options.ts';
-import { fixedPorts, slirp, stateDirOf } from './rootlesskit.ts';
+import { fixedPorts, stateDirOf } from './rootlesskit.ts';
 
 const run = promisify(execFile);
 const EVACUATION_ATTEMPTS = 10;

@@ -7,21 +7,18 @@ import { once } from 'node:events';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { removeTree } from '@naru/node';
+import { removeTree, withSystemPath } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
 import { commandFile } from '../../base/installation.ts';
-import { withSystemPath } from '../../base/programs.ts';
 import { onEachSignal } from '../../base/stop-signals.ts';
 import type { CommandContext } from '../../base/terminal.ts';
+import { slirp } from '../../spec/address-ranges.ts';
 import { portOffsets } from '../../spec/ports.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { mainAddress } from '../host-addresses.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { findClusterProcesses, killProcesses, markerOf, namespaceOf } from './namespace-processes.ts';
 import { inDelegatedScope } from './rootless-options.ts';
-
-/** The addresses of slirp4netns. Connections to `host` reach the host's 127.0.0.1. */
-export const slirp = { cidr: '10.0.2.0/24', host: '10.0.2.2', dns: '10.0.2.3' } as const;
 
 export const stateDirOf = (dataDir: string): string => join(dataDir, 'rootlesskit-state');
 

@@ -1,0 +1,100 @@
+/** Ends a cluster whose data directory was deleted under it. Its processes would hold their ports and addresses forever. */
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { readOrEmpty } from '@naru/node';
+import { RefusedError } from '../base/errors.ts';
+import { killPodProcesses } from '../process/pod-processes.ts';
+import {
+  DELETED,
+  findByLogs,
+  killAndWait,
+  linkOf,
+  listProcesses,
+  resolvedPath,
+  sharesMounts,
+} from '../process/process-table.ts';
+import { removeUnclaimed } from '../state/data-dir.ts';
+import { kindOf } from '../state/saved-options.ts';
+
+const WATCH_MS = 1000;
+const POLL_MS = 200;
+/** Covers the default grace period of pods, and the cleanup after it. */
+const STOP_WAIT_MS = 90_000;
+
+/** Marks a directory that the processes of a deleted cluster have created again. */
+const MARKER = 'naru.deleted';
+
+const inodeOf = (path: string): bigint | undefined => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino;
+
+/**
+ * At disposal, marks the directory if it is no longer the same. Only the next command removes the files, because the user may be
+ * copying another cluster there right now.
+ */
+export function markIfRecreated(dataDir: string): AsyncDisposable {
+  const original = inodeOf(dataDir);
+  const mark = async (): Promise<void> => {
+    if (kindOf(dataDir) === undefined && inodeOf(dataDir) !== original) await writeFile(join(dataDir, MARKER), '');
+  };
+  return { [Symbol.asyncDispose]: async () => await mark().catch(() => undefined) };
+}
+
+/** Calls `deleted` once, when `file` is missing from the directory, or another directory has taken its place. */
+export function onDeletion(dataDir: string, file: string, deleted: () => void): Disposable {
+  const original = inodeOf(dataDir);
+  const timer = setInterval(() => {
+    try {
+      if (inodeOf(dataDir) === original && inodeOf(join(dataDir, file)) !== undefined) return;
+    } catch {
+      // An I/O error is no deletion.
+      return;
+    }
+    clearInterval(timer);
+    deleted();
+  }, WATCH_MS);
+  return timer.unref();
+}
+
+function locksDeleted(pid: number, dataDir: string): boolean {
+  const target = resolvedPath(dataDir) + DELETED;
+  const isLock = (fd: string): boolean =>
+    linkOf(pid, `fd/${fd}`) === target && readOrEmpty(`/proc/${pid}/fdinfo/${fd}`).includes(' FLOCK ');
+  try {
+    return readdirSync(`/proc/${pid}/fd`).some(isLock);
+  } catch {
+    // It has exited, or belongs to another user.
+    return false;
+  }
+}
+
+/** @returns whether a command still held the lock of the deleted directory */
+async function waitForLockHolders(dataDir: string): Promise<boolean> {
+  const deadline = performance.now() + STOP_WAIT_MS;
+  const holders = listProcesses().filter(({ pid }) => locksDeleted(pid, dataDir));
+  for (const { pid } of holders)
+    for (; locksDeleted(pid, dataDir); await delay(POLL_MS))
+      if (performance.now() > deadline)
+        throw new RefusedError(
+          `process ${pid} is still stopping the cluster that was deleted from ${dataDir}; retry, or end it with \`kill -9 ${pid}\``,
+        );
+  return holders.length > 0;
+}
+
+/**
+ * If a cluster was deleted from this path, waits for its supervisor to stop it, and removes the processes and files that are left.
+ * @returns whether anything was running
+ * @throws RefusedError if the supervisor does not exit
+ */
+export async function endDeletedCluster(dataDir: string): Promise<boolean> {
+  const marker = join(dataDir, MARKER);
+  const wasLocked = kindOf(dataDir) === undefined && (await waitForLockHolders(dataDir));
+  const isMarked = existsSync(marker);
+  if (isMarked) await rm(marker, { force: true });
+  if (kindOf(dataDir) !== undefined) return wasLocked;
+  const orphans = findByLogs(dataDir).filter(({ pid }) => sharesMounts(pid) && linkOf(pid, 'cwd').endsWith(DELETED));
+  await killAndWait(orphans);
+  const hadPods = await killPodProcesses(dataDir, 'unrecorded');
+  if (isMarked || orphans.length > 0) await removeUnclaimed(dataDir);
+  return wasLocked || hadPods || orphans.length > 0;
+}
