@@ -63,6 +63,9 @@ Lease kube-system/naru-watch through the API, and reports the longest gap betwee
       json: values.output === 'json',
     };
     if (server === undefined) return await (await backend()).watch(options);
+    const invalid = [server, ...storeEndpoints].find((each) => !URL.parse(each)?.host);
+    if (invalid !== undefined)
+      throw new UsageError(`--server and --endpoints take URLs, such as https://127.0.0.1:6443; got "${invalid}"`);
     const processes = [
       ...storeEndpoints.map(
         (url, i) => ({ name: `kv-${i + 1}`, role: 'kv', healthUrl: memberHealthUrl(url) }) as const,

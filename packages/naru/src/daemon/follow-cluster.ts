@@ -21,7 +21,13 @@ export interface Readiness {
 const REPORT_AFTER_MS = 5_000;
 /** Nodes are briefly unreachable at every start, so the reasons are printed only after this long. */
 const EXPLAIN_AFTER_MS = 30_000;
-const POLL_MS = 250;
+const PAUSE_MS_MIN = 250;
+const PAUSE_MS_MAX = 5_000;
+/**
+ * The pause after a check, as a multiple of its duration. Under Compose, this process, the store and the API servers have priority
+ * over the nodes. On a busy host, frequent checks would take the CPU from the nodes that they wait for.
+ */
+const PAUSE_FACTOR = 5;
 
 interface Missing {
   /** The unready parts that the cluster needs in order to serve. */
@@ -33,8 +39,7 @@ interface Missing {
 }
 
 /** Checks the store and the API server first, since everything else depends on them. */
-async function findMissing(endpoints: ClusterEndpoints, { processes, nodes }: Readiness): Promise<Missing> {
-  await using probe = await HealthProbe.open(endpoints);
+async function findMissing(probe: HealthProbe, { processes, nodes }: Readiness): Promise<Missing> {
   const unhealthy = async (group: Readiness['processes']): Promise<readonly string[]> => {
     const healthy = await Promise.all(group.map(async (each) => await probe.isHealthy(each)));
     return [...new Set(group.filter((_, i) => healthy[i] !== true).map(({ name }) => name))];
@@ -67,16 +72,16 @@ async function waitUntilReady(
   let said = '';
   let explained = '';
   let servingSince: number | undefined;
-  while (!signal.aborted) {
+  await using opened = new AsyncDisposableStack();
+  let probe: HealthProbe | undefined;
+  const check = async (): Promise<Missing> => {
     // The certificates may not exist yet.
-    const {
-      required,
-      members,
-      reasons = [],
-    } = await findMissing(endpoints, readiness).catch((): Missing => ({
-      required: ['the certificates'],
-      members: [],
-    }));
+    probe ??= opened.use(await HealthProbe.open(endpoints).catch(() => undefined));
+    return probe === undefined ? { required: ['the certificates'], members: [] } : await findMissing(probe, readiness);
+  };
+  while (!signal.aborted) {
+    const startedMs = performance.now();
+    const { required, members, reasons = [] } = await check();
     if (required.length === 0) {
       if (members.length === 0) return;
       servingSince ??= performance.now();
@@ -94,7 +99,8 @@ async function waitUntilReady(
       explained = explanation;
       since = performance.now();
     }
-    await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
+    const pauseMs = Math.max(PAUSE_MS_MIN, Math.min(PAUSE_FACTOR * (performance.now() - startedMs), PAUSE_MS_MAX));
+    await delay(pauseMs, undefined, { signal }).catch(() => undefined);
   }
 }
 
