@@ -24,14 +24,18 @@ const suiteOfArea: Readonly<Record<string, Suite>> = {
   'virtual-machine': 'long',
 };
 
-/** An emulator needs the host's cores for itself, and so do the long tests of Compose and of a failover between four machines. */
-const EXCLUSIVE = /^test\/(?:virtual-machine\/|platforms\/|runtimes\/compose|high-availability\/high-availability)/u;
+/**
+ * An emulator needs the host's cores for itself, and so does a failover between four machines. So does Compose: its containers share
+ * one cgroup, to which the kernel gives as much CPU as to each detached process of another test's cluster.
+ */
+const EXCLUSIVE =
+  /^test\/(?:virtual-machine\/|platforms\/|(?:containers|runtimes)\/compose|high-availability\/high-availability)/u;
 
 /** The system tests whose process nodes serve NodePorts on the host. Container nodes would compete for those ports. */
 const PROCESS_NODES = /^test\/(?:e2e\/|compat\/compat\.)/u;
 
 /** The files that take minutes, and would otherwise keep a stage running when all others have ended. */
-const SLOWEST = /\/(?:compose|container-nodes|compat|package|workloads|field-walk-replay)\.test\.ts$/u;
+const SLOWEST = /\/(?:container-nodes|compat|package|workloads|field-walk-replay)\.test\.ts$/u;
 
 export interface TestFile {
   /** Relative to the root. */
@@ -86,7 +90,7 @@ export function selectFiles(chosen: readonly Suite[], names: readonly string[]):
 
 /**
  * Orders files for a run. Stages run one after another; a stage lists its processes, and a process lists its files. The system suite has
- * two stages. In the long suite each directory of `test/` is one, and so is a file that needs all cores.
+ * two stages. In the long suite each directory of `test/` is one. A file that needs all cores is a stage of its own.
  */
 export function stagesOf(files: readonly TestFile[]): readonly (readonly (readonly TestFile[])[])[] {
   const stageKey = ({ path, suite, area }: TestFile): string => {

@@ -13,6 +13,8 @@ const { type, failure, answer, terminal, write, allReady, ready } = project;
 await project.prepare();
 
 await t.test("the README's commands work", async (t) => await followReadme(t, project));
+// The other tests need its cluster and aliases, and their failures would bury the cause.
+if (!t.passing()) throw new Error("the README's commands failed");
 
 await t.test('a port conflict is reported with the variable to set, before anything starts', async (t) => {
   for (const [variable, port] of [['NARU_API_PORT', ports.api] as const, ['NARU_HTTP_PORT', ports.http] as const]) {
