@@ -5,6 +5,7 @@ import { basename, join, posix, relative, sep } from 'node:path';
 import { components } from '@naru/bundler';
 import { checkAssertionRules } from './assertion-rules.ts';
 import { checkComponentRules } from './component-rules.ts';
+import { checkProgramRules } from './program-rules.ts';
 import { checkVolumeRules } from './volume-rules.ts';
 
 /** What each package's src may import of ours. Components never import components. */
@@ -13,7 +14,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   etcd: [],
   'etcd-client': ['etcd', 'component'],
   node: [],
-  bundler: [],
+  bundler: ['node'],
   component: ['api', 'node'],
   cel: ['api'],
   client: ['api', 'component'],
@@ -182,6 +183,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/kv-raft/snapshot-files',
   '@naru/naru/port-base',
   '@naru/node/host-paths',
+  '@naru/node/run-program',
   '@naru/testing-core/calls',
   '@naru/testing-core/worker',
   '@naru/testing/worker',
@@ -368,7 +370,11 @@ export async function checkBoundaries(root: string): Promise<string[]> {
         ...checkAssertionRules(path, source),
       );
       const code = stripProse(source);
-      problems.push(...checkComponentRules(path, code), ...checkVolumeRules(path, code, importsOf));
+      problems.push(
+        ...checkComponentRules(path, code),
+        ...checkProgramRules(path, code),
+        ...checkVolumeRules(path, code, importsOf),
+      );
       const [, name] = srcPrefix.exec(path) ?? [];
       if (name === undefined) continue;
       const specifiers = importsOf(source).filter((each) => each.startsWith('.'));

@@ -66,7 +66,7 @@ const directUsers: Readonly<Record<string, readonly string[]>> = {
 const mayAccess = Object.values(directUsers).flat();
 
 const directAccess =
-  /'(?:node:)?(?:fs|fs\/promises|child_process)'|\b(?:ensurePropagation|mountsBelow|readFileSystem|removeTree|runMount|unmountTree)(?=\()/u;
+  /'(?:node:)?(?:fs|fs\/promises|child_process)'|\b(?:ensurePropagation|mountsBelow|readFileSystem|removeTree|runMount|runProgram|tryProgramSync|unmountTree)(?=\()/u;
 /** These would stop the other volumes' calls in the helper, or occupy several of its threads. */
 const blockingOrParallel = /Sync\b|\bPromise\.all/u;
 

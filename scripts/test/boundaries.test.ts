@@ -49,6 +49,16 @@ await t.test('forbidden imports, generic file names and impure code are refused'
   await check(t, table);
 });
 
+await t.test('sources run programs with runProgram, and only listed files spawn them', async (t) => {
+  await check(t, [
+    ['packages/node/src/a.ts', "import { spawn } from 'node:child_process';", /use runProgram/u],
+    ['packages/node/src/a.ts', "await import('node:child_process');", /use runProgram/u],
+    ['packages/node/src/a.ts', "import type { ChildProcess } from 'node:child_process';"],
+    ['packages/node/src/parent-guard.ts', "import { spawn } from 'node:child_process';"],
+    ['packages/node/src/parent-guard.ts', "import { execFile } from 'node:child_process';", /use runProgram/u],
+  ]);
+});
+
 await t.test('a layer imports only from those below it', async (t) => {
   const table: readonly Case[] = [
     ['packages/apiserver/src/registry/a.ts', "import { x } from '../storage/x.ts';"],

@@ -5,12 +5,11 @@
  * Sources locate run-time files through subpath imports, such as `import.meta.resolve('#api/generated/schemas.json')`. Each
  * package's package.json maps them for its sources, and the root package.json maps them for the bundles.
  */
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join, parse } from 'node:path';
-import { promisify } from 'node:util';
+import { runProgram } from '@naru/node/run-program';
 import type { BuildOptions } from 'esbuild';
 import { buildAll } from './build-all.ts';
 import { fixLoweredUsing } from './lowered-using.ts';
@@ -163,7 +162,7 @@ export async function commitOf(root: string): Promise<string> {
     '--branch',
     '--untracked-files=no',
   ];
-  const { stdout } = await promisify(execFile)('git', args, { cwd: root, env }).catch(() => ({ stdout: '' }));
+  const { stdout } = await runProgram('git', args, { cwd: root, env }).catch(() => ({ stdout: '' }));
   const [, commit] = /^# branch\.oid (\w+)$/mu.exec(stdout) ?? [];
   if (commit === undefined) return '';
   return /^[^#\n]/mu.test(stdout) ? `${commit}-dirty` : commit;

@@ -1,11 +1,7 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { createInterface } from 'node:readline';
-import { text } from 'node:stream/consumers';
 import { familyOf } from '@naru/api';
 import { formatHostPort, type Logger } from '@naru/component';
+import { runProgram, type ProgramError } from '@naru/node';
 import { isStale, parseUdpFlow, type UdpFlow, type UdpFrontends } from './plan/stale-flows.ts';
-import { runWithInput } from './run-with-input.ts';
 
 const none: ReadonlySet<string> = new Set();
 
@@ -89,13 +85,11 @@ export class ConntrackCleaner implements AsyncDisposable {
 }
 
 async function forEachFlow(family: string, signal: AbortSignal, visit: (flow: UdpFlow) => void): Promise<void> {
-  const child = spawn('conntrack', ['-L', '-f', family, '-p', 'udp'], { stdio: ['ignore', 'pipe', 'pipe'], signal });
-  createInterface(child.stdout).on('line', (line) => {
+  const onLine = (line: string): void => {
     const flow = parseUdpFlow(line);
     if (flow !== undefined) visit(flow);
-  });
-  const [stderr, [code]] = await Promise.all([text(child.stderr), once(child, 'close')]);
-  if (code !== 0) throw new Error(`conntrack: exit status ${String(code)}: ${stderr.trim()}`);
+  };
+  await runProgram('conntrack', ['-L', '-f', family, '-p', 'udp'], { onLine, signal });
 }
 
 /** The conntrack command that deletes all flows from one Service address to one endpoint. */
@@ -107,12 +101,16 @@ function deletionOf({ destination, endpoint }: UdpFlow): string {
 
 async function runDeletions(commands: readonly string[], signal: AbortSignal): Promise<void> {
   try {
-    await runWithInput('conntrack', ['--load-file', '-'], `${commands.join('\n')}\n`, signal);
+    await runProgram('conntrack', ['--load-file', '-'], { input: `${commands.join('\n')}\n`, signal });
   } catch {
     // conntrack before 1.4.7 has no batches, and a batch fails if all of its entries have expired meanwhile.
-    for (const command of commands)
-      await runWithInput('conntrack', command.split(' '), '', signal).catch((error: unknown) => {
-        if (!/\b0 flow entries have been deleted/u.test(String(error))) throw error;
-      });
+    for (const command of commands) await runDeletion(command.split(' '), signal);
   }
+}
+
+/** Runs one `conntrack -D`. The entries may have expired since they were listed. */
+export async function runDeletion(args: readonly string[], signal?: AbortSignal): Promise<void> {
+  await runProgram('conntrack', args, { signal, onLine: () => undefined }).catch((error: ProgramError) => {
+    if (!/\b0 flow entries have been deleted/u.test(error.reason)) throw error;
+  });
 }

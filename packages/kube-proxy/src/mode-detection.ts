@@ -1,4 +1,5 @@
 import type { Logger } from '@naru/component';
+import { type ProgramError } from '@naru/node';
 import { Iptables } from './iptables/iptables.ts';
 import { Nft } from './nftables/nft.ts';
 import { networkPolicyProbe, nftablesProbe } from './plan/probe-rules.ts';
@@ -15,9 +16,9 @@ async function failureOf(probe: Promise<void>): Promise<string | undefined> {
     await probe;
     return undefined;
   } catch (error) {
-    const { code, path, stderr, message } = error as NodeJS.ErrnoException & { readonly stderr?: string };
-    if (code === 'ENOENT') return `${path ?? 'a program'} was not found`;
-    return (stderr || message).trim().split('\n')[0];
+    const { code, program, message, reason = message } = error as Error & Partial<ProgramError>;
+    if (code === 'ENOENT' && program !== undefined) return `${program} was not found`;
+    return reason.split('\n')[0];
   }
 }
 

@@ -1,12 +1,9 @@
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { familyOf, findOfFamily, nodes, podCIDRsOf, type Node } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { removeRoutes, setRoute } from '@naru/node';
+import { removeRoutes, runProgram, setRoute } from '@naru/node';
 import { checkedRange, checkedUnicastAddress } from './plan/checked-values.ts';
 
-const run = promisify(execFile);
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
 
 interface NodeRoutesOptions {
@@ -39,7 +36,7 @@ function routesToPods(all: readonly Node[], nodeName: string): readonly Route[] 
 
 /** The next hop toward an address: its gateway, or the address itself if it is directly reachable. */
 async function nextHop(address: string): Promise<string> {
-  const { stdout } = await run('ip', ['-o', 'route', 'get', address]);
+  const { stdout } = await runProgram('ip', ['-o', 'route', 'get', address]);
   return / via (\S+)/u.exec(stdout)?.[1] ?? address;
 }
 

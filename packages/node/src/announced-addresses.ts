@@ -2,16 +2,13 @@
  * The load balancer addresses that kube-proxy puts on a host's interfaces, and the names of their firewall rules. Both carry a
  * tag, so that they can be told from the host's own, and from those of another cluster on the host.
  */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { runProgram } from './run-program.ts';
 
-const run = promisify(execFile);
-const OUTPUT_BYTES_MAX = 256 << 20;
 /** A tag is an address metric with this top byte, which is also the protocol number of naru's routes. */
 const TAG_PREFIX = 110;
 
 async function output(program: string, ...args: readonly string[]): Promise<string> {
-  return (await run(program, args, { maxBuffer: OUTPUT_BYTES_MAX })).stdout;
+  return (await runProgram(program, args)).stdout;
 }
 
 /** The tag of the kube-proxy with this node IP. */
@@ -47,10 +44,8 @@ export async function listAnnouncedAddresses(tag: number | undefined): Promise<r
 
 export async function removeAnnouncedAddresses(addresses: readonly InterfaceAddress[]): Promise<void> {
   if (addresses.length === 0) return;
-  const running = run('ip', ['-force', '-batch', '-']);
   const commands = addresses.map((each) => `address del ${each.address}/${each.prefixLength} dev ${each.device}\n`);
-  running.child.stdin?.on('error', () => undefined).end(commands.join(''));
-  await running.catch(async (error: unknown) => {
+  await runProgram('ip', ['-force', '-batch', '-'], { input: commands.join('') }).catch(async (error: unknown) => {
     // An address may have expired since it was listed.
     const left = new Set((await listAnnouncedAddresses(undefined)).map(({ address }) => address));
     if (addresses.some(({ address }) => left.has(address))) throw error;

@@ -44,3 +44,4 @@ export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slice
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
 export { findProxy, nativeProxies, type FoundProxy, type NativeProxyName } from './native-proxies.ts';
 export { findProgram, hasProgram, withSystemPath } from './programs.ts';
+export { BULK_TIMEOUT_MS, runProgram, tryProgramSync, type ProgramError } from './run-program.ts';

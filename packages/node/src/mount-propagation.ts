@@ -2,17 +2,14 @@
  * Mount propagation on hosts whose mounts are private. A mount is made shared when a container needs it, and gets its former
  * propagation type back when the last node that needed it stops. One record file per mount and node tracks that across clusters.
  */
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { realpath, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { isWithin } from './host-paths.ts';
 import { readMounts, type MountEntry } from './mounts.ts';
 import { readOrEmpty } from './read-or-empty.ts';
-
-const run = promisify(execFile);
+import { runProgram } from './run-program.ts';
 
 /** The records of this mount namespace, since mount IDs mean nothing in another. They do not survive a reboot. */
 const recordsDirectory = (): string => `/run/naru_shared-mounts-${statSync('/proc/self/ns/mnt').ino}`;
@@ -54,7 +51,7 @@ export async function ensurePropagation(
   const share = async (mount: MountEntry): Promise<void> => {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     writeFileSync(join(directory, `${keyOf(mount)}.${digest(owner)}`), owner);
-    if (!propagates(mount)) await run('mount', ['--no-canonicalize', '--make-shared', mount.path]);
+    if (!propagates(mount)) await runProgram('mount', ['--no-canonicalize', '--make-shared', mount.path]);
   };
   await share(parent);
   for (const mount of mounts)
@@ -80,7 +77,7 @@ export async function restorePropagation(ownerDirectory: string): Promise<void> 
     if (!unused.has(keyOf(mount))) continue;
     const type = mount.isSlave ? '--make-slave' : '--make-private';
     // Other nodes may be unmounting their volumes at the same time.
-    await run('mount', ['--no-canonicalize', type, mount.path]).catch(() => undefined);
+    await runProgram('mount', ['--no-canonicalize', type, mount.path]).catch(() => undefined);
   }
   await rmdir(directory).catch(() => undefined);
 }

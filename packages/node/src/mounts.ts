@@ -1,8 +1,7 @@
 /** The mount table, and unmounting that never reaches mounts outside the directory it was asked for. */
-import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { promisify } from 'node:util';
+import { runProgram, runProgramSync } from './run-program.ts';
 
 const MOUNTINFO = '/proc/self/mountinfo';
 
@@ -109,11 +108,10 @@ function* unmountCommands(list: () => readonly MountEntry[]): Generator<readonly
 
 /** Unmounts everything at and below `path`. The mounted files stay. @throws Error for the first mount that is busy */
 export async function unmountTree(path: string): Promise<void> {
-  for (const [program, ...args] of unmountCommands(() => mountsAt(path))) await promisify(execFile)(program, args);
+  for (const [program, ...args] of unmountCommands(() => mountsAt(path))) await runProgram(program, args);
 }
 
 /** Like `unmountTree`, but synchronous, and a mount at `directory` itself stays. */
 export function unmountBelow(directory: string): void {
-  for (const [program, ...args] of unmountCommands(() => entriesBelow(directory)))
-    execFileSync(program, args, { stdio: ['ignore', 'ignore', 'pipe'] });
+  for (const [program, ...args] of unmountCommands(() => entriesBelow(directory))) runProgramSync(program, args);
 }

@@ -1,6 +1,5 @@
 /** The proxies of a host that can carry the ingress's traffic. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { runProgram, type ProgramError } from './run-program.ts';
 
 export const nativeProxies = ['nginx', 'haproxy'] as const;
 export type NativeProxyName = (typeof nativeProxies)[number];
@@ -23,13 +22,11 @@ export interface FoundProxy {
 export async function findProxy(name: NativeProxyName, path?: string): Promise<FoundProxy> {
   const remedy = `install ${name} ${versionsMin[name]} or later (on Debian: sudo apt-get install ${name})`;
   for (const program of path === undefined ? [name, `/usr/local/sbin/${name}`, `/usr/sbin/${name}`] : [path]) {
-    const output = await promisify(execFile)(program, ['-v'], { timeout: 30_000 }).catch(
-      (cause: NodeJS.ErrnoException) => {
-        // EACCES also results from a directory of the PATH that the user may not search.
-        if (cause.code === 'ENOENT' || (cause.code === 'EACCES' && program === name)) return undefined;
-        throw new Error(`${program} does not run: ${cause.message.trim()}; ${remedy}`, { cause });
-      },
-    );
+    const output = await runProgram(program, ['-v'], { timeoutMs: 30_000 }).catch((cause: ProgramError) => {
+      // EACCES also results from a directory of the PATH that the user may not search.
+      if (cause.code === 'ENOENT' || (cause.code === 'EACCES' && program === name)) return undefined;
+      throw new Error(`${program} does not run: ${cause.reason}; ${remedy}`, { cause });
+    });
     if (output === undefined) continue;
     const [, version] =
       /^(?:nginx version: \w+\/|HA-?Proxy version )(\d+\.\d+\.\d+)/mu.exec(output.stdout + output.stderr) ?? [];

@@ -1,13 +1,12 @@
 /** Kernel routes tagged with naru's routing protocol number, which distinguishes them from other programs' routes. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { runProgram } from './run-program.ts';
 
 /** This protocol number is unassigned in rtnetlink.h and in iproute2's rt_protos. */
 export const ROUTE_PROTOCOL = '110';
 const PROTOCOL = ['proto', ROUTE_PROTOCOL] as const;
 
 async function ipRoute(cidr: string, ...args: readonly string[]): Promise<string> {
-  return (await promisify(execFile)('ip', [cidr.includes(':') ? '-6' : '-4', 'route', ...args, ...PROTOCOL])).stdout;
+  return (await runProgram('ip', [cidr.includes(':') ? '-6' : '-4', 'route', ...args, ...PROTOCOL])).stdout;
 }
 
 /** A route through the gateway `via`, or a local route with the source address `src`. */

@@ -1,8 +1,8 @@
 /** Cgroups as systemd slices. systemd resets the cgroup files of its units, so their limits must be set as unit properties. */
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { cgroupExists, cpuWeight, isCgroupV2, removeCgroup, type CgroupLimits } from './cgroups.ts';
+import { runProgram, type ProgramError } from './run-program.ts';
 
 const manager = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1', 'org.freedesktop.systemd1.Manager'] as const;
 const TIMEOUT_MS = 120_000;
@@ -59,7 +59,7 @@ export async function ensureSlice(path: string, limits: CgroupLimits): Promise<v
     ]);
   } catch (error) {
     // busctl does not print the error's name, UnitExists, and its message differs between systemd versions.
-    if (!/already|exists/u.test(String(error))) throw error;
+    if (!/already|exists/u.test((error as ProgramError).reason)) throw error;
     await run('busctl', ['call', ...manager, 'SetUnitProperties', 'sba(sv)', unit, 'true', ...properties]);
   }
 }
@@ -74,11 +74,6 @@ export async function removeCgroupOrSlice(group: string): Promise<void> {
   removeCgroup(path);
 }
 
-function run(program: string, args: readonly string[]): Promise<void> {
-  return new Promise((resolve, reject) => {
-    execFile(program, args, { timeout: TIMEOUT_MS }, (error, _stdout, stderr) => {
-      if (error === null) resolve();
-      else reject(new Error(`${program} failed: ${stderr.trim() || error.message}`, { cause: error }));
-    });
-  });
+async function run(program: string, args: readonly string[]): Promise<void> {
+  await runProgram(program, args, { timeoutMs: TIMEOUT_MS });
 }

@@ -1,5 +1,5 @@
 /** Runs nginx or HAProxy in a private directory. */
-import { execFile, type ChildProcess } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { chmodSync, writeFileSync } from 'node:fs';
 import { chmod, chown, lutimes, mkdir, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
@@ -7,14 +7,12 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { promisify } from 'node:util';
 import { messageOf, systemClock, type Logger } from '@naru/component';
-import { endGuarded, guardTemporary, removeTree, spawnGuarded } from '@naru/node';
+import { endGuarded, guardTemporary, removeTree, runProgram, spawnGuarded } from '@naru/node';
 import { CONNECTIONS_MAX, DRAIN_TIMEOUT_MS } from '../proxy/limits.ts';
 import { COMMAND_SOCKET, currentLink, HOLD_SOCKET, RELAY_SOCKET, type Dialect, type Settings } from './dialect.ts';
 import { lineSplitter } from './log-lines.ts';
 
-const run = promisify(execFile);
 const LOAD_TIMEOUT_MS = 60_000;
 /**
  * The milliseconds before a reload in which busy connections end with a response. They are counted in ticks, because those responses
@@ -46,7 +44,7 @@ function signal(pid: number, name: NodeJS.Signals): void {
 /** Lets `nobody` use the files whose names it knows. Undefined without root. A user namespace may lack that account. */
 async function shareWithNobody(dir: string): Promise<Settings['account']> {
   if (process.getuid?.() !== 0) return undefined;
-  const id = async (flags: string): Promise<string> => (await run('id', [flags, 'nobody'])).stdout.trim();
+  const id = async (flags: string): Promise<string> => (await runProgram('id', [flags, 'nobody'])).stdout.trim();
   try {
     await chown(dir, 0, Number(await id('-g')));
     await chmod(dir, 0o710);
@@ -70,7 +68,7 @@ async function createDirectory(): Promise<Directory> {
 
 /** Both proxies allocate their connections in advance, and need two file descriptors for each. 0 asks for as many as possible. */
 export async function possibleConnections(wanted: number): Promise<number> {
-  const descriptors = Number((await run('/bin/sh', ['-c', 'ulimit -n'])).stdout) || Infinity;
+  const descriptors = Number((await runProgram('/bin/sh', ['-c', 'ulimit -n'])).stdout) || Infinity;
   return Math.min(wanted || 4 * CONNECTIONS_MAX, Math.floor(0.45 * descriptors));
 }
 
@@ -174,7 +172,7 @@ export class ProxyProcess implements AsyncDisposable {
   async check(files: Files): Promise<string | undefined> {
     const { program, dialect } = this.#options;
     this.#write(files);
-    return await run(program, dialect.checkArgs, { cwd: this.dir, timeout: LOAD_TIMEOUT_MS }).then(
+    return await runProgram(program, dialect.checkArgs, { cwd: this.dir, timeoutMs: LOAD_TIMEOUT_MS }).then(
       () => undefined,
       messageOf,
     );

@@ -7,6 +7,7 @@ import {
   removeAnnouncedAddresses,
   removeAnnouncementFilter,
   removeAnnouncements,
+  runProgram,
   type InterfaceAddress,
 } from '@naru/node';
 import type { Iptables } from '../iptables/iptables.ts';
@@ -14,7 +15,6 @@ import { Nft } from '../nftables/nft.ts';
 import { IPVS_INTERFACE } from '../node-addresses.ts';
 import type { HostNetwork } from '../plan/announcement.ts';
 import { filterHooks, iptablesFilter, nftablesFilter, type AnnouncedPorts } from '../plan/announcement-filter.ts';
-import { runWithInput } from '../run-with-input.ts';
 import type { AnnouncingHost } from './announcer.ts';
 
 /** Time for the kernel's neighbour timer to send a probe, which it does at its next tick. */
@@ -30,7 +30,7 @@ interface LanHostOptions {
 }
 
 async function ipBatch(commands: readonly string[], ...flags: readonly string[]): Promise<void> {
-  if (commands.length > 0) await runWithInput('ip', [...flags, '-batch', '-'], `${commands.join('\n')}\n`);
+  if (commands.length > 0) await runProgram('ip', [...flags, '-batch', '-'], { input: `${commands.join('\n')}\n` });
 }
 
 /** Announces addresses in this process's network namespace, with `ip` and with `nft` or `iptables`. */

@@ -1,17 +1,13 @@
-import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { promisify } from 'node:util';
 import { ipFamilyNames, type IpFamilyName } from '@naru/api';
+import { runProgram } from '@naru/node';
 import { parseSaved, removal, restoreInput, type SavedChains } from '../plan/iptables-ownership.ts';
 import type { PortRules } from '../plan/iptables-rules.ts';
 import type { IptablesTables } from '../plan/iptables-tables.ts';
 import { iptablesProbe } from '../plan/probe-rules.ts';
-import { runWithInput } from '../run-with-input.ts';
 
-const run = promisify(execFile);
 /** Wait up to 5 seconds for the xtables lock. */
 const WAIT = ['-w', '5'] as const;
-const OUTPUT_BYTES_MAX = 256 << 20;
 
 /** Runs iptables and ip6tables in this process's network namespace. */
 export class Iptables {
@@ -44,7 +40,7 @@ export class Iptables {
   /** Changes only the chains named in `rules`, atomically per table. Rejects with the program's error message. */
   async #restore(family: IpFamilyName, rules: string | undefined): Promise<void> {
     if (rules !== undefined)
-      await runWithInput(`${this.#programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], rules);
+      await runProgram(`${this.#programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], { input: rules });
   }
 
   /** Applies IPv4 `rules` that define `chain` in each table of `hooks`, and makes the table's hook jump to it. */
@@ -52,7 +48,7 @@ export class Iptables {
     await this.#restore('IPv4', rules);
     for (const [table, hook] of Object.entries(hooks)) {
       const jump = async (command: string): Promise<unknown> =>
-        await run(this.#program, [...WAIT, '-t', table, command, hook, '-j', chain]);
+        await runProgram(this.#program, [...WAIT, '-t', table, command, hook, '-j', chain]);
       await jump('-C').catch(async () => await jump('-I'));
     }
   }
@@ -60,7 +56,7 @@ export class Iptables {
   /** Reads the tables nat and filter. */
   async save(family: IpFamilyName): Promise<SavedChains> {
     const save = async (table: string): Promise<string> =>
-      (await run(`${this.#programOf(family)}-save`, ['-t', table], { maxBuffer: OUTPUT_BYTES_MAX })).stdout;
+      (await runProgram(`${this.#programOf(family)}-save`, ['-t', table])).stdout;
     return parseSaved((await Promise.all([save('nat'), save('filter')])).join('\n'));
   }
 
@@ -74,7 +70,7 @@ export class Iptables {
 
   /** Whether the program keeps its rules in nf_tables, apart from those of iptables-legacy. */
   async usesNftables(): Promise<boolean> {
-    return (await run(this.#program, ['--version'])).stdout.includes('nf_tables');
+    return (await runProgram(this.#program, ['--version'])).stdout.includes('nf_tables');
   }
 }
 

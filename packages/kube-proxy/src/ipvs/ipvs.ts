@@ -1,18 +1,12 @@
-import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { hostCidrOf, ipFamilyNames, type Cidr } from '@naru/api';
 import { UsageError } from '@naru/component';
+import { runProgram, type ProgramError } from '@naru/node';
 import { interfaceAddresses, IPVS_INTERFACE as INTERFACE } from '../node-addresses.ts';
 import { isOwnSet, ownServers } from '../plan/ipvs-ownership.ts';
 import { ipsetOf, ipsets, type IpsetName } from '../plan/ipvs-rules.ts';
 import { IpvsTable } from '../plan/ipvs-table.ts';
-import { runWithInput } from '../run-with-input.ts';
-
-const run = promisify(execFile);
-
-const OUTPUT_BYTES_MAX = 256 << 20;
 
 export interface IpvsSettings {
   /** Whether to stop the node from answering ARP requests for Service IPs. */
@@ -44,7 +38,7 @@ export async function enableStrictARP(): Promise<void> {
 }
 
 async function linesOf(program: string, ...args: readonly string[]): Promise<readonly string[]> {
-  const { stdout } = await run(program, args, { maxBuffer: OUTPUT_BYTES_MAX });
+  const { stdout } = await runProgram(program, args);
   return stdout.split('\n').filter((line) => line !== '');
 }
 
@@ -60,9 +54,8 @@ export class Ipvs {
       ['iptables', '--version'],
       ['ipvsadm', '--list'],
     ] as const)
-      await run(program, [version]).catch((error: unknown) => {
-        const { code, stderr = '' } = error as { readonly code?: unknown; readonly stderr?: string };
-        const [message = ''] = stderr.trim().split('\n').slice(-1);
+      await runProgram(program, [version]).catch(({ code, output }: ProgramError) => {
+        const [message = ''] = output.stderr.trim().split('\n').slice(-1);
         const lacks =
           code === 'ENOENT'
             ? `${program}, which is not installed or not in PATH`
@@ -74,22 +67,22 @@ export class Ipvs {
     if (settings.strictARP) await enableStrictARP();
     const timeouts = [settings.tcpTimeoutMs, settings.tcpFinTimeoutMs, settings.udpTimeoutMs];
     if (timeouts.some((each) => each > 0))
-      await run('ipvsadm', ['--set', ...timeouts.map((each) => String(Math.ceil(each / 1000)))]);
+      await runProgram('ipvsadm', ['--set', ...timeouts.map((each) => String(Math.ceil(each / 1000)))]);
   }
 
   async #addInterface(): Promise<void> {
-    if (!(await this.#hasInterface())) await run('ip', ['link', 'add', INTERFACE, 'type', 'dummy']);
+    if (!(await this.#hasInterface())) await runProgram('ip', ['link', 'add', INTERFACE, 'type', 'dummy']);
   }
 
   async #hasInterface(): Promise<boolean> {
-    return await run('ip', ['link', 'show', INTERFACE]).then(
+    return await runProgram('ip', ['link', 'show', INTERFACE]).then(
       () => true,
       () => false,
     );
   }
 
   async restoreSets(lines: readonly string[]): Promise<void> {
-    if (lines.length > 0) await runWithInput('ipset', ['restore', '-exist'], textOf(lines));
+    if (lines.length > 0) await runProgram('ipset', ['restore', '-exist'], { input: textOf(lines) });
   }
 
   /** Lists the current virtual servers and real servers. */
@@ -104,8 +97,8 @@ export class Ipvs {
   async restoreServers(lines: readonly string[]): Promise<void> {
     if (lines.length === 0) return;
     // `ipvsadm --restore` exits with 0 even on failure, so treat any output on stderr as an error.
-    const message = await runWithInput('ipvsadm', ['--restore'], textOf(lines));
-    if (message !== '') throw new Error(`ipvsadm: ${message}`);
+    const { stderr } = await runProgram('ipvsadm', ['--restore'], { input: textOf(lines) });
+    if (stderr.trim() !== '') throw new Error(`ipvsadm: ${stderr.trim()}`);
   }
 
   /** Returns a test of whether an existing virtual server is kube-proxy's. */
@@ -116,7 +109,7 @@ export class Ipvs {
   }
 
   async #addresses(): Promise<ReadonlySet<string>> {
-    const { stdout } = await run('ip', ['-json', 'address', 'show', 'dev', INTERFACE], { maxBuffer: OUTPUT_BYTES_MAX });
+    const { stdout } = await runProgram('ip', ['-json', 'address', 'show', 'dev', INTERFACE]);
     const [link] = JSON.parse(stdout) as readonly {
       readonly addr_info?: readonly { readonly local: string; readonly scope: string }[];
     }[];
@@ -133,7 +126,7 @@ export class Ipvs {
       ...[...wanted.difference(existing)].map((each) => lineOf('add', each)),
       ...[...existing.difference(wanted)].map((each) => lineOf('delete', each)),
     ];
-    if (lines.length > 0) await runWithInput('ip', ['-batch', '-'], textOf(lines));
+    if (lines.length > 0) await runProgram('ip', ['-batch', '-'], { input: textOf(lines) });
   }
 
   /** Destroys the ipsets that only upstream's ipvs mode uses. */
@@ -156,7 +149,7 @@ export class Ipvs {
     const table = new IpvsTable();
     table.adopt(await this.servers(), await this.ownServers(excludeCIDRs));
     await this.restoreServers(table.restore([]));
-    await run('ip', ['link', 'delete', INTERFACE]);
+    await runProgram('ip', ['link', 'delete', INTERFACE]);
     await this.#destroySets();
   }
 }

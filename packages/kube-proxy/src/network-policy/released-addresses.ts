@@ -1,11 +1,7 @@
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { createInterface } from 'node:readline';
-import { promisify } from 'node:util';
 import { familyOf } from '@naru/api';
 import type { Logger } from '@naru/component';
-
-const run = promisify(execFile);
+import { runProgram } from '@naru/node';
+import { runDeletion } from '../conntrack.ts';
 
 interface ReleasedAddressesOptions {
   readonly deleteFlows: (addresses: ReadonlySet<string>) => Promise<void>;
@@ -58,25 +54,17 @@ export class ReleasedAddresses implements AsyncDisposable {
 /** Deletes the conntrack entries of flows from or to the addresses. It lists first, because each deletion scans the table. */
 export async function deleteFlowsOf(addresses: ReadonlySet<string>): Promise<void> {
   for (const family of new Set([...addresses].map((each) => familyOf(each).toLowerCase())))
-    for (const filter of await filtersMatching(addresses, family))
-      await run('conntrack', ['-D', '-f', family, filter], { maxBuffer: Number.POSITIVE_INFINITY }).catch(
-        (error: { readonly stderr?: string }) => {
-          // The entries have expired since the listing.
-          if (!/\b0 flow entries have been deleted/u.test(error.stderr ?? '')) throw error;
-        },
-      );
+    for (const filter of await filtersMatching(addresses, family)) await runDeletion(['-D', '-f', family, filter]);
 }
 
 async function filtersMatching(addresses: ReadonlySet<string>, family: string): Promise<ReadonlySet<string>> {
-  const child = spawn('conntrack', ['-L', '-f', family], { stdio: ['ignore', 'pipe', 'ignore'] });
   const filters = new Set<string>();
-  createInterface({ input: child.stdout }).on('line', (line) => {
+  const onLine = (line: string): void => {
     // The source of the reply is the destination after DNAT.
     const [client = '', server = ''] = line.match(/(?<=\bsrc=)\S+/gu) ?? [];
     if (addresses.has(client)) filters.add(`--orig-src=${client}`);
     if (addresses.has(server)) filters.add(`--reply-src=${server}`);
-  });
-  const [code] = await once(child, 'close');
-  if (code !== 0) throw new Error(`conntrack -L: exit status ${String(code)}`);
+  };
+  await runProgram('conntrack', ['-L', '-f', family], { onLine });
   return filters;
 }

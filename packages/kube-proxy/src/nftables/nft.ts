@@ -1,18 +1,11 @@
-import { execFile } from 'node:child_process';
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { ipFamilyNames, type IpFamilyName } from '@naru/api';
-import { removeTree } from '@naru/node';
+import { removeTree, runProgram } from '@naru/node';
 import { nftFamily } from '../plan/nftables-rules.ts';
 import type { AffinityClients } from '../plan/nftables-table.ts';
 import { removePolicyTable } from '../plan/policy-table.ts';
-
-const run = promisify(execFile);
-
-/** Limit on the listing of affinity sets. If it is exceeded, all session affinity is lost and clients are rebalanced. */
-const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 
 interface ListedElement {
   readonly val: string;
@@ -49,7 +42,7 @@ export class Nft {
     try {
       const file = join(dir, 'rules.nft');
       await writeFile(file, `${commands.join('\n')}\n`);
-      await run('nft', [...flags, '-f', file]);
+      await runProgram('nft', [...flags, '-f', file]);
     } finally {
       await removeTree(dir);
     }
@@ -58,7 +51,7 @@ export class Nft {
   /** Lists the clients in the session affinity sets; empty if the table does not exist. */
   async affinityClients(family: IpFamilyName): Promise<AffinityClients> {
     const args = ['-j', 'list', 'sets', nftFamily(family)];
-    const { stdout } = await run('nft', args, { maxBuffer: OUTPUT_BYTES_MAX }).catch(() => ({ stdout: '{}' }));
+    const { stdout } = await runProgram('nft', args).catch(() => ({ stdout: '{}' }));
     const { nftables = [] } = JSON.parse(stdout) as { readonly nftables?: readonly { readonly set?: ListedSet }[] };
     return new Map(
       nftables.flatMap(({ set }) =>
@@ -81,7 +74,7 @@ export class Nft {
   async nonEmptyObjects(family: IpFamilyName, chain?: string): Promise<ReadonlySet<string>> {
     const table = [nftFamily(family), 'kube-proxy'];
     const args = ['list', ...(chain === undefined ? ['table', ...table] : ['chain', ...table, chain])];
-    const { stdout } = await run('nft', args, { maxBuffer: OUTPUT_BYTES_MAX }).catch(() => ({ stdout: '' }));
+    const { stdout } = await runProgram('nft', args).catch(() => ({ stdout: '' }));
     const objects = [...stdout.matchAll(/^\t(chain|map|set) (\S+) \{((?:\n\t\t.*)*)/gmu)];
     const isFilled = (kind = '', body = ''): boolean =>
       kind === 'chain' ? /^\t\t(?!type )/mu.test(body) : body.includes('elements = ');

@@ -1,8 +1,8 @@
-import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { cidrContains, parseCidr, parseCidrs, parseIp, splitDualStack, type Cidr } from '@naru/api';
 import { writeDurablySync } from '@naru/component';
+import { tryProgramSync } from '@naru/node';
 import { formatCniConfig, ipamPluginOf, setSubnets, subnetsOf, type CniConfig } from '../plan/cni-config.ts';
 import { sandboxIPs, type SandboxAddresses } from '../runtime-service.ts';
 
@@ -37,7 +37,7 @@ export class CniConfigFile {
       // The bridge's address routes a former CIDR, which another node may get. There is no bridge before the first pod.
       for (const former of present.filter((each) => !texts.includes(each)).flatMap((each) => parseCidr(each) ?? []))
         if (bridge !== undefined)
-          spawnSync('ip', [`-${former.family}`, 'address', 'flush', 'dev', bridge, 'scope', 'global']);
+          tryProgramSync('ip', [`-${former.family}`, 'address', 'flush', 'dev', bridge, 'scope', 'global']);
       setSubnets(ipam, texts);
       writeDurablySync(this.#path, formatCniConfig(config));
       this.#changedAtMs = statSync(this.#path).mtimeMs;

@@ -1,5 +1,5 @@
-import { execFile } from 'node:child_process';
 import type { Clock } from '@naru/component';
+import { runProgram, type ProgramError } from '@naru/node';
 import type { DiskUse } from '../runtime-service.ts';
 import type { CallOptions } from '../volume/access/call-queues.ts';
 import type { VolumeAccess } from '../volume/access/volume-access.ts';
@@ -45,15 +45,14 @@ async function du(
   dirs: readonly string[],
   signal?: AbortSignal,
 ): Promise<ReadonlyMap<string, number>> {
-  return await new Promise((resolve, reject) => {
-    execFile('du', ['-sx', unit, '--', ...dirs], { timeout: DU_TIMEOUT_MS, signal }, (error, stdout) => {
+  const { stdout } = await runProgram('du', ['-sx', unit, '--', ...dirs], { timeoutMs: DU_TIMEOUT_MS, signal }).catch(
+    (cause: ProgramError) => {
       // du exits with 1 if files vanish during the scan, but still prints the totals.
-      if (error !== null && error.code !== 1)
-        reject(new Error(`failed to measure the disk usage of ${dirs[0]}`, { cause: error }));
-      else
-        resolve(new Map([...stdout.matchAll(/^(\d+)\t(.*)$/gmu)].map(([, total, dir = '']) => [dir, Number(total)])));
-    });
-  });
+      if (cause.code === 1) return cause.output;
+      throw new Error(`failed to measure the disk usage of ${dirs[0]}`, { cause });
+    },
+  );
+  return new Map([...stdout.matchAll(/^(\d+)\t(.*)$/gmu)].map(([, total, dir = '']) => [dir, Number(total)]));
 }
 
 /** Measures directories on request. One scan runs at a time, so neither frequent requests nor huge volumes can overload the disk. */

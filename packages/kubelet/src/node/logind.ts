@@ -1,5 +1,5 @@
-import { execFile, spawn } from 'node:child_process';
-import { promisify } from 'node:util';
+import { spawn } from 'node:child_process';
+import { runProgram } from '@naru/node';
 import type { Inhibitor, InhibitorLock } from './shutdown-manager.ts';
 
 const manager = ['org.freedesktop.login1', '/org/freedesktop/login1', 'org.freedesktop.login1.Manager'] as const;
@@ -12,7 +12,7 @@ const TIMEOUT_MS = 5000;
 export const logind: Inhibitor = {
   async state() {
     const args = ['get-property', ...manager, 'PreparingForShutdown', 'InhibitDelayMaxUSec'];
-    const { stdout } = await promisify(execFile)('busctl', args, { timeout: TIMEOUT_MS });
+    const { stdout } = await runProgram('busctl', args, { timeoutMs: TIMEOUT_MS });
     const [, preparing, microseconds] = /^b (true|false)\nt (\d+)\n$/u.exec(stdout) ?? [];
     if (preparing === undefined) throw new Error(`unexpected output from busctl: ${JSON.stringify(stdout)}`);
     return { isShuttingDown: preparing === 'true', delayMsMax: Number(microseconds) / 1000 };

@@ -1,9 +1,8 @@
 /** Takes a running cluster's backups when they are due. */
-import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { setPriority } from 'node:os';
-import { promisify } from 'node:util';
 import { systemClock, type Clock } from '@naru/component';
+import { runProgram, type ProgramError } from '@naru/node';
 import { commandFile } from '../base/installation.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { backupSettings, type ClusterOptions } from '../spec/options.ts';
@@ -14,7 +13,6 @@ import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
 const PAUSE_MS = 60_000;
 const BACKUP_TIMEOUT_MS = 3_600_000;
 /** A process that is blocked on a dead network file system must not delay the cluster's stop. */
-const STOP_TIMEOUT_MS = 5000;
 /** Keeps the record within one disk block. */
 const MESSAGE_LENGTH_MAX = 800;
 const NICENESS = 10;
@@ -67,33 +65,20 @@ async function backUpInChild(
 ): Promise<void> {
   const nodeFlags = ['--disable-warning=ExperimentalWarning', '--optimize-for-size'];
   const args = [...nodeFlags, commandFile, 'backup', '--rotate', `--data-dir=${dataDir}`];
-  const timeout = AbortSignal.timeout(BACKUP_TIMEOUT_MS);
-  const running = promisify(execFile)(process.execPath, args, {
-    env,
-    cwd: dataDir,
-    signal: AbortSignal.any([stop, timeout]),
-  });
-  const { child } = running;
-  const closed = new Promise((done) => child.once('close', done));
-  const { pid } = child;
-  const lowerPriority = async (): Promise<void> => {
-    if (pid === undefined) return;
+  const lowerPriority = async (pid: number): Promise<void> => {
     if (process.platform === 'linux') await writeFile(`/proc/${pid}/oom_score_adj`, '1000');
     setPriority(pid, NICENESS);
   };
-  void lowerPriority().catch(() => undefined);
-  try {
-    const { stderr } = await running;
-    if (stderr !== '') print(`scheduled backup: ${stderr.trim()}`);
-  } catch (cause) {
-    // After SIGTERM, the process removes its unfinished files.
-    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
-    await closed;
-    clearTimeout(timer);
-    const { stderr = '', signal, message } = cause as Error & { readonly stderr?: string; readonly signal?: string };
-    const reason = timeout.aborted ? 'it did not finish within an hour' : stderr.trim().replace(/^naru: /mu, '');
-    throw new Error(reason || (signal ? `the process was killed by ${signal}` : message), { cause });
-  }
+  const { stderr } = await runProgram(process.execPath, args, {
+    env,
+    cwd: dataDir,
+    signal: stop,
+    timeoutMs: BACKUP_TIMEOUT_MS,
+    onSpawn: (pid) => void lowerPriority(pid).catch(() => undefined),
+  }).catch((cause: ProgramError) => {
+    throw new Error(cause.reason.replace(/^naru: /mu, ''), { cause });
+  });
+  if (stderr !== '') print(`scheduled backup: ${stderr.trim()}`);
 }
 
 /** Starts the schedule of a cluster that is ready. Disposing it cancels a backup in progress. */

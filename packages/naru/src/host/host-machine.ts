@@ -2,11 +2,8 @@
  * Sets up and releases the host resources of a node that runs directly in the host's network namespace: a joined node, or the node
  * of `naru up --container-runtime-endpoint`.
  */
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { promisify } from 'node:util';
 import { familyOf, formatCidr, hostCidrOf, splitDualStack } from '@naru/api';
-import { removeRoutes, setRoute } from '@naru/node';
+import { removeRoutes, runProgram, setRoute } from '@naru/node';
 import type { HostContext } from '../base/terminal.ts';
 import { componentCommand } from '../process/component-command.ts';
 import { listRanges } from '../spec/address-ranges.ts';
@@ -25,7 +22,6 @@ import { markRoutes } from './network/unmarked-routes.ts';
 import { releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
 import { imageStoreOf, prepareHostRuntime } from './remote-runtime/node-resources.ts';
 
-const run = promisify(execFile);
 const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
 
 /**
@@ -46,7 +42,7 @@ async function prepareNetwork(node: HostNode): Promise<void> {
   const { runFolder, localInterface, gateway } = node;
   const { network } = node.options;
   for (const cidr of splitDualStack(network.podCidr)) await enableForwarding(familyOf(cidr), runFolder);
-  await run('modprobe', ['br_netfilter']).catch(() => undefined);
+  await runProgram('modprobe', ['br_netfilter']).catch(() => undefined);
   // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT reversed.
   await setSysctl(BRIDGED, runFolder);
   // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
@@ -98,9 +94,11 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
 
 /** Creates a bridge without ports, because not every kernel has the dummy driver. */
 async function createInterface({ name, links }: NonNullable<HostNode['localInterface']>): Promise<void> {
-  await run('ip', ['link', 'show', name]).catch(async () => await run('ip', ['link', 'add', name, 'type', 'bridge']));
-  for (const args of links.flatMap((link) => addHostAddresses(link, name, hostCidrOf))) await run('ip', args);
-  await run('ip', ['link', 'set', name, 'up']);
+  await runProgram('ip', ['link', 'show', name]).catch(
+    async () => await runProgram('ip', ['link', 'add', name, 'type', 'bridge']),
+  );
+  for (const args of links.flatMap((link) => addHostAddresses(link, name, hostCidrOf))) await runProgram('ip', args);
+  await runProgram('ip', ['link', 'set', name, 'up']);
 }
 
 async function markRoutesOfEarlierRelease(node: HostNode): Promise<void> {
@@ -119,10 +117,11 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
   for (const { cidr } of listRanges(network)) await removeRoutes(formatCidr(cidr));
   await removeRules(rulesOf(bridge, network), bridge);
   const [program = '', ...first] = kubeProxy;
-  await run(program, [...first, '--cleanup']).catch(ignore);
-  await run('ip', ['link', 'del', bridge]).catch(ignore);
+  await runProgram(program, [...first, '--cleanup']).catch(ignore);
+  await runProgram('ip', ['link', 'del', bridge]).catch(ignore);
   await removeSourceAddressFilter();
-  if (node.localInterface !== undefined) await run('ip', ['link', 'del', node.localInterface.name]).catch(ignore);
+  if (node.localInterface !== undefined)
+    await runProgram('ip', ['link', 'del', node.localInterface.name]).catch(ignore);
   for (const cidr of podCidrs) await removeHostPortChains(iptablesOf[familyOf(cidr)]);
   await restoreSysctls(runFolder);
   await removeRunDir({ runDir: runFolder, dataDir: options.dataDir }, cgroup);
@@ -130,15 +129,13 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
 
 /** Removes the iptables chains that the CNI portmap plugin leaves behind after the last hostPort is gone. */
 async function removeHostPortChains(iptables: string): Promise<void> {
-  const { stdout } = await run(iptables, ['-w', '-t', 'nat', '-S']).catch(() => ({ stdout: '' }));
+  const { stdout } = await runProgram(iptables, ['-w', '-t', 'nat', '-S']).catch(() => ({ stdout: '' }));
   const lines = stdout.split('\n');
   const chains = lines.flatMap((line) => /^-N (CNI-HOSTPORT-\S+)/u.exec(line)?.[1] ?? []);
   const isUsed = lines.some((line) => line.startsWith('-A CNI-HOSTPORT-DNAT '));
   if (chains.length === 0 || isUsed) return;
   const jumps = lines.filter((line) => / -j CNI-HOSTPORT-/u.test(line)).map((line) => line.replace(/^-A/u, '-D'));
   const text = ['*nat', ...jumps, ...chains.map((chain) => `-F ${chain}`), ...chains.map((chain) => `-X ${chain}`)];
-  const child = spawn(`${iptables}-restore`, ['-w', '5', '--noflush'], { stdio: ['pipe', 'ignore', 'ignore'] });
-  child.stdin.on('error', () => undefined);
-  child.stdin.end(`${text.join('\n')}\nCOMMIT\n`);
-  await once(child, 'close');
+  const input = `${text.join('\n')}\nCOMMIT\n`;
+  await runProgram(`${iptables}-restore`, ['-w', '5', '--noflush'], { input }).catch(() => undefined);
 }

@@ -1,9 +1,16 @@
 /** The host requirements of container nodes. Each unmet requirement is one line that names the problem and its remedy. */
-import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
-import { cgroupControllers, findProgram, hasCapability, hasProgram, readOrEmpty, withSystemPath } from '@naru/node';
+import {
+  cgroupControllers,
+  findProgram,
+  hasCapability,
+  hasProgram,
+  readOrEmpty,
+  tryProgramSync,
+  withSystemPath,
+} from '@naru/node';
 import { isInUserNamespace, missingForUser } from './user-requirements.ts';
 
 type Programs = readonly (readonly [program: string, debianPackage: string])[];
@@ -59,8 +66,7 @@ function missingInContainerd(path: string): readonly string[] {
   const missing: string[] = [];
   if (!hasProgram('ctr', path))
     missing.push(`missing ctr: add the ctr that was released with ${containerd} to the PATH`);
-  const { stdout } = spawnSync(containerd, ['--version'], { encoding: 'utf8' });
-  const [version] = /(?<= v?)1\.[0-5]\.\d+/u.exec(stdout ?? '') ?? [];
+  const [version] = /(?<= v?)1\.[0-5]\.\d+/u.exec(tryProgramSync(containerd, ['--version'])) ?? [];
   if (version !== undefined) missing.push(`${containerd} is version ${version}: upgrade it to 1.6 or later`);
   return missing;
 }

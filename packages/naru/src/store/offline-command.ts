@@ -1,6 +1,5 @@
 /** Runs kv-raft's offline subcommands, `backup` and `restore`. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { BULK_TIMEOUT_MS, runProgram, type ProgramError } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { componentCommand, componentEnvironment } from '../process/component-command.ts';
@@ -34,10 +33,10 @@ export async function runOffline(
 ): Promise<Outcome> {
   const [program, ...first] = (await componentCommand(remark))('kv-raft');
   try {
-    const options = { cwd, env: componentEnvironment(env), signal };
-    return JSON.parse((await promisify(execFile)(program, [...first, ...args], options)).stdout) as Outcome;
+    const options = { cwd, env: componentEnvironment(env), signal, timeoutMs: BULK_TIMEOUT_MS };
+    return JSON.parse((await runProgram(program, [...first, ...args], options)).stdout) as Outcome;
   } catch (cause) {
-    const { stderr = '', message } = cause as Error & { readonly stderr?: string };
-    throw new RefusedError(stderr.trim().replace(/^kv-raft \w+: /u, '') || message, { cause });
+    const { message, reason = message } = cause as Error & Partial<ProgramError>;
+    throw new RefusedError(reason.replace(/^kv-raft \w+: /u, ''), { cause });
   }
 }

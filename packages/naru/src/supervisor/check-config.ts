@@ -1,9 +1,8 @@
 /** Asks the installed components about a configuration before it is saved or takes effect. */
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
-import { promisify } from 'node:util';
 import { silentLogger, UsageError } from '@naru/component';
+import { BULK_TIMEOUT_MS, runProgram, type ProgramError } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { componentCommand, componentEnvironment } from '../process/component-command.ts';
@@ -24,18 +23,13 @@ type Runner = Pick<CommandContext, 'dataDir' | 'env' | 'print'>;
 
 /** Runs a component to its end. @returns its output @throws UsageError if it rejects its arguments, or RefusedError */
 async function run({ dataDir, env }: Runner, [program = '', ...args]: readonly string[]): Promise<string> {
-  const options = { cwd: dataDir, env: componentEnvironment(env), maxBuffer: Infinity };
+  const options = { cwd: dataDir, env: componentEnvironment(env), timeoutMs: BULK_TIMEOUT_MS };
   try {
-    return (await promisify(execFile)(program, args, options)).stdout;
+    return (await runProgram(program, args, options)).stdout;
   } catch (cause) {
-    const {
-      code,
-      stdout = '',
-      stderr = '',
-      message,
-    } = cause as Error & { code?: unknown; stdout?: string; stderr?: string };
-    if (code === USAGE_ERROR) throw new UsageError(stderr.trim(), { cause });
-    throw new RefusedError(lastErrorIn(stdout + stderr) ?? message, { cause });
+    const { code, reason, output, message } = cause as ProgramError;
+    if (code === USAGE_ERROR) throw new UsageError(reason, { cause });
+    throw new RefusedError(lastErrorIn(output.stdout + output.stderr) ?? message, { cause });
   }
 }
 

@@ -1,7 +1,6 @@
 /** Ends the supervisor of a release without a handover, and leaves its processes running. */
-import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { promisify } from 'node:util';
+import { runProgram } from '@naru/node';
 import { killAndWait, processStartTime } from '../process/process-table.ts';
 
 /**
@@ -13,7 +12,7 @@ export async function serviceOf(pid: number): Promise<string | undefined> {
   const [, path = '', unit] = /^\d+:(?:name=systemd)?:(.*)\/([^/]+\.service)$/mu.exec(cgroups) ?? [];
   if (unit === undefined) return undefined;
   const show = [...(path.includes('/user@') ? ['--user'] : []), 'show', '--property=MainPID', '--value', unit];
-  const main = (await promisify(execFile)('systemctl', show).catch(() => undefined))?.stdout.trim() ?? '0';
+  const main = (await runProgram('systemctl', show).catch(() => undefined))?.stdout.trim() ?? '0';
   const command = await readFile(`/proc/${main}/cmdline`, 'utf8').catch(() => '');
   return main === String(pid) || /naru\S{0,4096}[\0 ](?:up|join)\b/u.test(command) ? unit : undefined;
 }

@@ -1,8 +1,7 @@
 /** Replaces the supervisor's code with another version's. The process ID stays, so a terminal or a service manager notices nothing. */
-import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { promisify } from 'node:util';
+import { runProgram } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import { COMPACT } from '../process/compact-process.ts';
 import { adoptedHandle, STOP_GRACE_MS, terminate } from '../process/process-handle.ts';
@@ -36,7 +35,7 @@ export function isSuccessor(value: unknown): value is Successor {
 /** @throws RefusedError unless the successor runs as this user, in this environment */
 export async function checkSuccessor({ program }: Successor, env: NodeJS.ProcessEnv): Promise<void> {
   const [file = '', ...rest] = program;
-  await promisify(execFile)(file, [...rest, '--version'], { env, cwd: '/', timeout: VERSION_TIMEOUT_MS }).catch(
+  await runProgram(file, [...rest, '--version'], { env, cwd: '/', timeoutMs: VERSION_TIMEOUT_MS }).catch(
     (cause: Error) => {
       throw new RefusedError(`the supervisor cannot run the new version: ${cause.message.trim()}`, { cause });
     },

@@ -1,12 +1,12 @@
 /** The Linux namespaces of a stand-in. A small process holds them, and opens sockets in them for this thread. */
 import assert from 'node:assert/strict';
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { isIPv6, type Server, type Socket } from 'node:net';
 import { delimiter, join } from 'node:path';
-import { promisify } from 'node:util';
 import type { HostPort } from '@naru/component';
+import { runProgram, type ProgramError } from '@naru/node';
 import { buildRootTree, type RootTreeOptions } from './root-tree.ts';
 
 /** It ends when its channel closes, which also happens when the test is killed. */
@@ -42,8 +42,8 @@ function programOf(name: string): string {
 
 /** @throws Error with the command's error output */
 async function run([program = '', ...args]: readonly string[]): Promise<void> {
-  await promisify(execFile)(program, args).catch((error: unknown) => {
-    throw new Error((error as { stderr: string }).stderr.trim(), { cause: error });
+  await runProgram(program, args).catch((cause: ProgramError) => {
+    throw new Error(cause.reason, { cause });
   });
 }
 

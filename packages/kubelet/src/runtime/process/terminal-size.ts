@@ -1,6 +1,6 @@
-import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { runProgram } from '@naru/node';
 import type { TerminalSize } from '../../runtime-service.ts';
 
 /**
@@ -36,7 +36,7 @@ export class TerminalResizer {
         this.#wanted = undefined;
         const args = ['-F', path, 'rows', String(height), 'cols', String(width)];
         // Errors are ignored, since the TTY may already be closed.
-        await new Promise<void>((resolve) => execFile('stty', args, () => resolve()));
+        await runProgram('stty', args).catch(() => undefined);
       }
     this.#isResizing = false;
   }

@@ -1,19 +1,14 @@
 /** Manages a containerd's images with `ctr`, because CRI can neither import an image nor remove only one of its names. */
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
-import { promisify } from 'node:util';
-import { importMarkerOf, locateImage, repositoryOf } from '@naru/node';
+import { BULK_TIMEOUT_MS, importMarkerOf, locateImage, repositoryOf, runProgram, type ProgramError } from '@naru/node';
 import { containerdSocket } from '../../spec/host-runtime.ts';
 import { nativePlatform } from '../images/built-in-images.ts';
 import type { ImageStore } from '../images/image-store.ts';
 import { imagesOf, parseReferences, referencesToRemove } from './image-references.ts';
-
-const run = promisify(execFile);
-const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 
 /** The start of an image command in the namespace that CRI uses. @throws Error if there is no socket, for which ctr would wait */
 function imagesCommand(socket: string): readonly string[] {
@@ -24,19 +19,18 @@ function imagesCommand(socket: string): readonly string[] {
 
 /** Runs `ctr images ARGS…`, and rejects with its error message. */
 async function ctr(socket: string, args: readonly string[], input?: Readable): Promise<string> {
-  const running = run('ctr', [...imagesCommand(socket), ...args], { maxBuffer: OUTPUT_BYTES_MAX });
-  const { stdin } = running.child;
-  // Pipe errors are ignored, because ctr reports the failure.
-  if (input !== undefined && stdin !== null) void pipeline(input, stdin).catch(() => undefined);
-  const { stdout } = await running.catch((error: Error & { readonly stderr?: string }) => {
-    throw new Error(error.stderr?.trim() || error.message, { cause: error });
-  });
+  const options = { input, timeoutMs: BULK_TIMEOUT_MS };
+  const { stdout } = await runProgram('ctr', [...imagesCommand(socket), ...args], options).catch(
+    (cause: ProgramError) => {
+      throw new Error(cause.reason, { cause });
+    },
+  );
   return stdout;
 }
 
 /** Without --local, containerd 2 uses its transfer service, which truncates the image names in its output. */
 const localFlag = async (command: string): Promise<readonly string[]> =>
-  (await run('ctr', ['images', command, '--help'])).stdout.includes('--local') ? ['--local'] : [];
+  (await runProgram('ctr', ['images', command, '--help'])).stdout.includes('--local') ? ['--local'] : [];
 
 /**
  * Imports a `docker save` or OCI layout archive, from a file or a stream, into a node. Rejects with ctr's error message.

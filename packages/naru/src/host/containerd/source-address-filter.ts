@@ -5,14 +5,12 @@
  * Before each change, nft reads every table and set, one request each, and starts over if another change happens meanwhile. So a node's
  * pods share one table, their rules have no sets, not even anonymous ones, and a lock admits one nft at a time.
  */
-import { execFile } from 'node:child_process';
 import { appendFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { writeDurably } from '@naru/component';
+import { runProgram, type ProgramError } from '@naru/node';
 import { shellWord } from '../../base/shell.ts';
 
-const run = promisify(execFile);
 /** Ends an nft that hangs while it holds the lock. */
 const NFT_TIMEOUT_SECONDS = 30;
 const TABLE = 'netdev naru-pods';
@@ -100,12 +98,11 @@ export async function installSourceAddressFilter(
   // Any user who can open the file can take the lock.
   await appendFile(`${wrapper}.lock`, '', { mode: 0o600 });
   try {
-    await run(wrapper, ['check']);
+    await runProgram(wrapper, ['check']);
     return true;
   } catch (error) {
-    const { stderr = '', message } = error as Error & { readonly stderr?: string };
     warn(
-      `warning: pods can forge source addresses, because the filter needs flock, nft and the kernel's netdev family: ${(stderr || message).split('\n')[0]}`,
+      `warning: pods can forge source addresses, because the filter needs flock, nft and the kernel's netdev family: ${(error as ProgramError).reason.split('\n')[0]}`,
     );
     return false;
   }
@@ -113,5 +110,5 @@ export async function installSourceAddressFilter(
 
 /** Deletes the table of the node in this network namespace, if it has one. */
 export async function removeSourceAddressFilter(): Promise<void> {
-  await run('nft', [`delete table ${TABLE}`]).catch(() => undefined);
+  await runProgram('nft', [`delete table ${TABLE}`]).catch(() => undefined);
 }

@@ -1,16 +1,12 @@
 /** The input of `naru load`: a `docker save` or OCI layout archive. It is validated before it is sent to any node. */
-import { execFile } from 'node:child_process';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdtemp, open, stat, type FileHandle } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { promisify } from 'node:util';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
-import { removeTree } from '@naru/node';
+import { removeTree, runProgram } from '@naru/node';
 
-const run = promisify(execFile);
-const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 /** Bounds the traversal of nested indexes. Digests rule out cycles only in well-formed archives. */
 const DOCUMENTS_MAX = 2000;
 
@@ -127,7 +123,7 @@ export class ImageArchive implements AsyncDisposable {
   }
 
   async #tar(...args: readonly string[]): Promise<string> {
-    return (await run('tar', [`--file=${pathOf(this.#file)}`, ...args], { maxBuffer: OUTPUT_BYTES_MAX })).stdout;
+    return (await runProgram('tar', [`--file=${pathOf(this.#file)}`, ...args])).stdout;
   }
 
   async #decompress(spoolDir: string): Promise<void> {

@@ -1,15 +1,12 @@
 /** Egress for container nodes: the host forwards and masquerades their traffic. */
-import { execFile } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { allAddresses, familyOf, splitDualStack } from '@naru/api';
 import type { HostPort } from '@naru/component';
+import { runProgram } from '@naru/node';
 import { namespaceFile, type ContainerNetwork } from '../../spec/container-network.ts';
 import { addRules, removeRules, rulesIn, type Rule } from './firewall.ts';
 import { enableForwarding } from './kernel-settings.ts';
-
-const run = promisify(execFile);
 
 /** The host's iptables rules. Its FORWARD policy may be DROP, so they accept outbound traffic and the replies to it. */
 function rulesOf({ hostInterface, links, podCidr }: ContainerNetwork): readonly Rule[] {
@@ -30,15 +27,15 @@ export async function openEgress(network: ContainerNetwork, dnsPort: number): Pr
   await addRules(rulesOf(network), network.hostInterface);
   for (const { namespace } of network.nodes) {
     for (const { family, hostAddress } of network.links)
-      await run('ip', ['-n', namespace, 'route', 'replace', allAddresses[family], 'via', hostAddress]);
+      await runProgram('ip', ['-n', namespace, 'route', 'replace', allAddresses[family], 'via', hostAddress]);
     const inNode = [`--net=${namespaceFile(namespace)}`];
     // The host's resolver may be a loopback address, unreachable from the node's namespace. Redirect such queries to the cluster
     // DNS.
-    await run('nsenter', [...inNode, 'sysctl', '-qw', 'net.ipv4.conf.all.route_localnet=1']);
+    await runProgram('nsenter', [...inNode, 'sysctl', '-qw', 'net.ipv4.conf.all.route_localnet=1']);
     const file = join(network.runFolder, 'resolver.nft');
     await mkdir(network.runFolder, { recursive: true, mode: 0o711 });
     await writeFile(file, resolverRules({ host: network.hostAddress, port: dnsPort }));
-    await run('nsenter', [...inNode, 'nft', '-f', file]);
+    await runProgram('nsenter', [...inNode, 'nft', '-f', file]);
   }
 }
 

@@ -1,11 +1,8 @@
 /**
  * Adds and removes the host's iptables rules. Each rule carries its owner's name as a comment, so that it can be removed later.
  */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import type { IpFamilyName } from '@naru/api';
-
-const run = promisify(execFile);
+import { runProgram } from '@naru/node';
 
 export const iptablesOf = { IPv4: 'iptables', IPv6: 'ip6tables' } as const satisfies Record<IpFamilyName, string>;
 
@@ -19,7 +16,7 @@ export const rulesIn = (family: IpFamilyName, texts: readonly string[]): readonl
   texts.map((text) => ({ family, text }));
 
 async function iptables(command: string, { family, text }: Rule, name: string): Promise<void> {
-  await run(iptablesOf[family], ['-w', command, ...`${text} -m comment --comment ${name}`.split(' ')]);
+  await runProgram(iptablesOf[family], ['-w', command, ...`${text} -m comment --comment ${name}`.split(' ')]);
 }
 
 /** Inserts each rule at the top of its chain, unless it already exists. */

@@ -1,13 +1,10 @@
 /** Routing between this host's container nodes and joined nodes on other hosts. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { familyOf, formatCidr, maskedCidr } from '@naru/api';
+import { runProgram } from '@naru/node';
 import type { ContainerNetwork } from '../../spec/container-network.ts';
 import { addressesOf, ipv6NetworksBeside, networksOf } from '../host-addresses.ts';
 import { addRules, removeRules, rulesIn, type Rule } from './firewall.ts';
 import { enableForwarding } from './kernel-settings.ts';
-
-const run = promisify(execFile);
 
 const rulesOf = ({ hostInterface, links }: ContainerNetwork): readonly Rule[] =>
   links.flatMap(({ family }) =>
@@ -28,7 +25,7 @@ export async function routeNodesToLan(network: ContainerNetwork, listen: string)
     const link = network.links.find(({ family }) => family === familyOf(cidr));
     if (link === undefined) continue;
     for (const { namespace } of network.nodes)
-      await run('ip', ['-n', namespace, 'route', 'replace', cidr, 'via', link.hostAddress]);
+      await runProgram('ip', ['-n', namespace, 'route', 'replace', cidr, 'via', link.hostAddress]);
   }
 }
 

@@ -1,8 +1,6 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { promisify } from 'node:util';
 import { allAddresses, splitDualStack } from '@naru/api';
-import { announcementTag, removeAnnouncements, removeRoutes, setRoute } from '@naru/node';
+import { announcementTag, removeAnnouncements, removeRoutes, runProgram, setRoute } from '@naru/node';
 import {
   namespaceFile,
   primaryHostAddress,
@@ -17,15 +15,13 @@ import { closeToJoinedHosts, openToJoinedHosts, routeNodesToLan } from './joined
 import { forwardingOf, restoreSysctls, setSysctl } from './kernel-settings.ts';
 import { redirectHostDns, writeResolvConf } from './node-resolver.ts';
 
-const run = promisify(execFile);
-
 async function ip(...args: readonly string[]): Promise<void> {
-  await run('ip', args);
+  await runProgram('ip', args);
 }
 
 async function sysctl(namespace: string, ...settings: readonly string[]): Promise<void> {
   // Use nsenter, because `ip netns exec` remounts /sys.
-  await run('nsenter', [`--net=${namespaceFile(namespace)}`, 'sysctl', '-qw', ...settings]);
+  await runProgram('nsenter', [`--net=${namespaceFile(namespace)}`, 'sysctl', '-qw', ...settings]);
 }
 
 const onLink = ({ nodeCidr }: Link, address: string): string => address + nodeCidr.slice(nodeCidr.indexOf('/'));
@@ -110,7 +106,7 @@ async function createNode(network: ContainerNetwork, { namespace, name }: Contai
     await inNode('link', 'set', 'eth0', 'up');
     // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT
     // reversed.
-    await run('modprobe', ['br_netfilter']).catch(() => undefined);
+    await runProgram('modprobe', ['br_netfilter']).catch(() => undefined);
     await sysctl(namespace, 'net.bridge.bridge-nf-call-iptables=1');
     // With local routes, traffic to an unassigned address is refused and never leaves the host.
     for (const [cidr, src] of withAddressOfFamily(serviceRanges(network), links.map(addressIn)))

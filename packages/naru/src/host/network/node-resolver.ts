@@ -1,9 +1,8 @@
 /** The resolver of `dnsPolicy: Default` on nodes without egress, which cannot reach the host's resolvers. */
-import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
-import { promisify } from 'node:util';
 import { familyOf } from '@naru/api';
 import type { HostPort } from '@naru/component';
+import { runProgram } from '@naru/node';
 import {
   namespaceFile,
   primaryHostAddress,
@@ -12,8 +11,6 @@ import {
   type ContainerNode,
 } from '../../spec/container-network.ts';
 import { iptablesOf } from './firewall.ts';
-
-const run = promisify(execFile);
 
 /**
  * Redirects a node's queries for port 53 of the host to cluster-dns. The `kube-dns` Service cannot serve as that resolver: it may
@@ -26,12 +23,12 @@ export async function redirectHostDns({ namespace }: ContainerNode, { host, port
   );
   const inNode = `--net=${namespaceFile(namespace)}`;
   const check = (rules[0] ?? '').replace('-A', '-C').split(' ');
-  if ((await run('nsenter', [inNode, iptables, '-w', '-t', 'nat', ...check]).catch(() => undefined)) !== undefined)
+  if (
+    (await runProgram('nsenter', [inNode, iptables, '-w', '-t', 'nat', ...check]).catch(() => undefined)) !== undefined
+  )
     return;
-  const running = run('nsenter', [inNode, `${iptables}-restore`, '-w', '5', '--noflush']);
-  // Pipe errors are ignored, because iptables-restore reports the failure.
-  running.child.stdin?.on('error', () => undefined).end(['*nat', ...rules, 'COMMIT', ''].join('\n'));
-  await running;
+  const input = ['*nat', ...rules, 'COMMIT', ''].join('\n');
+  await runProgram('nsenter', [inNode, `${iptables}-restore`, '-w', '5', '--noflush'], { input });
 }
 
 export async function writeResolvConf(network: ContainerNetwork): Promise<void> {

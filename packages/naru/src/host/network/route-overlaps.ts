@@ -1,9 +1,7 @@
 /** Compares a cluster's address ranges with the routes of the host's other programs, such as a VPN. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { cidrCovers, cidrsOverlap, formatCidr, formatIp, hostCidrOf, parseCidr, type Cidr } from '@naru/api';
 import { messageOf, UsageError } from '@naru/component';
-import { ROUTE_PROTOCOL } from '@naru/node';
+import { ROUTE_PROTOCOL, runProgram } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
 import { shellWord } from '../../base/shell.ts';
 import { describeRange, listRanges, rangesOf, withFreeRanges, type AddressRange } from '../../spec/address-ranges.ts';
@@ -13,7 +11,6 @@ import { findOtherOwner, isFromEarlierRelease } from '../machine-claim.ts';
 
 /** A wider route stands in for the default route, as a VPN's 0.0.0.0/1 does, and says nothing about the addresses in use. */
 const PREFIX_LENGTH_MIN = 8;
-const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 const NAMED_MAX = 3;
 
 interface HostRoute {
@@ -33,7 +30,7 @@ const isClusterInterface = (device: string): boolean => /^naru-\d+$/u.test(devic
 /** The routes of all tables, the widest first. naru's own routes count only if they belong to a cluster's interface. */
 async function readRoutes(): Promise<readonly HostRoute[]> {
   const args = ['-json', 'route', 'show', 'table', 'all'];
-  const { stdout } = await promisify(execFile)('ip', args, { maxBuffer: OUTPUT_BYTES_MAX });
+  const { stdout } = await runProgram('ip', args);
   const listed = JSON.parse(stdout) as readonly ListedRoute[];
   const deviceWith = new Map(listed.filter(({ type }) => type === 'local').map(({ dst, dev }) => [dst, dev]));
   return listed

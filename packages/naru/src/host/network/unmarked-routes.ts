@@ -1,11 +1,9 @@
 /**
  * Tags the routes of an earlier release as naru's, so that they can be updated and removed. They are matched by their exact form.
  */
-import { execFile } from 'node:child_process';
 import { BlockList } from 'node:net';
-import { promisify } from 'node:util';
 import { findOfFamily, formatIp, splitDualStack } from '@naru/api';
-import { setRoute } from '@naru/node';
+import { runProgram, setRoute } from '@naru/node';
 import { networksOf } from '../host-addresses.ts';
 
 interface Ranges {
@@ -19,7 +17,7 @@ interface Ranges {
 }
 
 const ipRoute = async (...args: readonly string[]): Promise<string> =>
-  (await promisify(execFile)('ip', ['-4', 'route', ...args, 'proto', 'boot'])).stdout;
+  (await runProgram('ip', ['-4', 'route', ...args, 'proto', 'boot'])).stdout;
 
 /** Adds each tagged route before it deletes the old one, since pods may be using it. A route that is no longer valid is just deleted. */
 export async function markRoutes({ localCidrs, podCidr, nodeCidr, address }: Ranges): Promise<void> {

@@ -1,6 +1,5 @@
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { UsageError } from '@naru/component';
+import { runProgram, type ProgramError } from '@naru/node';
 import type { HostContext } from '../../base/terminal.ts';
 import { componentCommand, componentEnvironment } from '../../process/component-command.ts';
 import { ownerOf } from '../../spec/host-runtime.ts';
@@ -22,12 +21,10 @@ export async function readRuntimeReport(
   const [program, ...first] = (await componentCommand(print))('kubelet');
   const flags = ['--inspect-runtime', `--container-runtime-endpoint=${socket}`, `--runtime-owner=${ownerOf(runDir)}`];
   try {
-    const { stdout } = await promisify(execFile)(program, [...first, ...flags], { env: componentEnvironment(env) });
+    const { stdout } = await runProgram(program, [...first, ...flags], { env: componentEnvironment(env) });
     return JSON.parse(stdout) as RuntimeReport;
-  } catch (error) {
-    const { stderr = '', message } = error as Error & { readonly stderr?: string };
-    throw new UsageError(`--container-runtime-endpoint: ${stderr.replace(/^kubelet: /u, '').trim() || message}`, {
-      cause: error,
-    });
+  } catch (cause) {
+    const { message, reason = message } = cause as Error & Partial<ProgramError>;
+    throw new UsageError(`--container-runtime-endpoint: ${reason.replace(/^kubelet: /u, '')}`, { cause });
   }
 }

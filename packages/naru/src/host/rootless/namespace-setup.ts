@@ -1,13 +1,11 @@
 /** Prepares the namespaces that RootlessKit has created, so that the supervisor can work in them as it does as root. */
-import { execFile } from 'node:child_process';
 import { lstat, mkdir, readFile, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { services } from '@naru/api';
 import { EventRecorder, loadKubeconfig, RestClient } from '@naru/client';
 import { writeDurably, type Logger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { readOrEmpty } from '@naru/node';
+import { readOrEmpty, runProgram } from '@naru/node';
 import { findLeftovers } from '../../process/process-table.ts';
 import { slirp } from '../../spec/address-ranges.ts';
 import { containerNetwork } from '../../spec/container-network.ts';
@@ -19,7 +17,6 @@ import { PortPublisher, RootlessKitPorts, type Port } from './port-publisher.ts'
 import { CGROUP_ROOT } from './rootless-options.ts';
 import { fixedPorts, stateDirOf } from './rootlesskit.ts';
 
-const run = promisify(execFile);
 const EVACUATION_ATTEMPTS = 10;
 
 /** Paths that nodes write to. In a copied-up directory each is a link to the host's file, which only the host's root may write. */
@@ -40,7 +37,7 @@ const nodePaths = [
 /** Mounts the delegated cgroup as the root. Its processes move to a child, because only then can it enable controllers. */
 async function mountDelegatedCgroup(): Promise<void> {
   // The kernel refuses to mount cgroup2 directly on top of itself.
-  for (const type of ['tmpfs', 'cgroup2']) await run('mount', ['-t', type, type, CGROUP_ROOT]);
+  for (const type of ['tmpfs', 'cgroup2']) await runProgram('mount', ['-t', type, type, CGROUP_ROOT]);
   const read = async (file: string): Promise<readonly string[]> =>
     (await readFile(join(CGROUP_ROOT, file), 'utf8')).match(/\S+/gu) ?? [];
   const leaf = join(CGROUP_ROOT, 'init');
@@ -92,7 +89,7 @@ export async function prepareNamespaces(
     if ((await lstat(path).catch(() => undefined))?.isSymbolicLink() === true) await unlink(path);
   const isUpgrade = (await findLeftovers(options.dataDir)).length > 0;
   if (place.cgroups !== 'none' && !isUpgrade) await mountDelegatedCgroup();
-  await run('nft', [hostLoopbackRules(loopbackPorts(options.registries ?? {}))]);
+  await runProgram('nft', [hostLoopbackRules(loopbackPorts(options.registries ?? {}))]);
   await addHostName(env);
   return new PortPublisher({
     host: new RootlessKitPorts(join(stateDirOf(options.dataDir), 'api.sock')),

@@ -1,10 +1,9 @@
 /** Decides whether a cluster runs without root, and with which cgroups. */
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { access, constants, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { UsageError } from '@naru/component';
+import { runProgram } from '@naru/node';
 import type { Place } from '../../spec/cluster-spec.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
@@ -38,7 +37,7 @@ async function isDelegated(cgroup: string): Promise<boolean> {
 async function findCgroupSource(env: NodeJS.ProcessEnv): Promise<CgroupSource> {
   if (!hasCgroupV2()) return 'none';
   const [program, ...args] = [...inDelegatedScope, 'cat', '/proc/self/cgroup'];
-  const scope = await promisify(execFile)(program, args, { env, timeout: SYSTEMD_TIMEOUT_MS }).catch(() => undefined);
+  const scope = await runProgram(program, args, { env, timeoutMs: SYSTEMD_TIMEOUT_MS }).catch(() => undefined);
   const [, manager] = /^0::(.*\/user@\d+\.service)\//mu.exec(scope?.stdout ?? '') ?? [];
   if (manager !== undefined && (await isDelegated(manager))) return 'systemd';
   const [, current] = /^0::(.*)$/mu.exec(await readFile('/proc/self/cgroup', 'utf8')) ?? [];

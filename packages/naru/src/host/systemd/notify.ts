@@ -1,6 +1,5 @@
 /** The readiness notification of sd_notify(3). Node has no Unix datagram sockets, so systemd-notify sends it. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { runProgram } from '@naru/node';
 
 /** systemd-notify fails if systemd does not process the message within 5 s, which can happen while the host boots. */
 const ATTEMPTS = 5;
@@ -17,7 +16,7 @@ export async function notifyReady(env: NodeJS.ProcessEnv): Promise<string | unde
   if (!isNotifying(env)) return undefined;
   for (let attempt = 1; ; attempt++) {
     try {
-      await promisify(execFile)('systemd-notify', ['--ready'], { env });
+      await runProgram('systemd-notify', ['--ready'], { env });
       return undefined;
     } catch (error) {
       if (attempt === ATTEMPTS) return `failed to notify systemd of readiness: ${(error as Error).message.trim()}`;

@@ -1,7 +1,7 @@
-import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { BULK_TIMEOUT_MS, runProgram, type ProgramError } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
 import type { Scope } from './unit-file.ts';
 
@@ -54,13 +54,13 @@ export class ServiceManager {
    */
   async systemctl(args: readonly string[], signal?: AbortSignal): Promise<string> {
     const all = [...this.flags, ...args];
-    return await new Promise((resolve, reject) => {
-      execFile('systemctl', all, { env: this.#env, signal }, (cause, stdout, stderr) => {
-        if (cause === null) return resolve(stdout.trim());
-        const reason = cause.code === 'ENOENT' ? 'systemctl is not installed' : stderr.trim() || cause.message;
-        reject(new RefusedError(`\`systemctl ${all.join(' ')}\` failed: ${reason}`, { cause }));
-      });
+    // A unit stops only after its pods, which have their own grace periods.
+    const options = { env: this.#env, signal, timeoutMs: BULK_TIMEOUT_MS };
+    const { stdout } = await runProgram('systemctl', all, options).catch((cause: ProgramError) => {
+      const reason = cause.code === 'ENOENT' ? 'systemctl is not installed' : cause.reason;
+      throw new RefusedError(`\`systemctl ${all.join(' ')}\` failed: ${reason}`, { cause });
     });
+    return stdout.trim();
   }
 
   /** @throws RefusedError unless the instance responds */
