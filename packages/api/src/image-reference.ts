@@ -19,13 +19,36 @@ const digestLengths: ReadonlyMap<string, number> = new Map([
 
 type ParsedReference = { readonly problem: string } | { readonly tag: string | undefined; readonly hasDigest: boolean };
 
-/** Splits off the registry, which defaults to Docker Hub with its `library/` prefix. */
-function splitRegistry(image: string): { readonly host: string; readonly rest: string } {
-  const [first = '', ...others] = image.split('/');
-  const hasHost = others.length > 0 && (/[.:]/u.test(first) || first === 'localhost' || first !== first.toLowerCase());
-  const [host, rest] = hasHost ? [first, others.join('/')] : ['docker.io', image];
-  const isOfficial = (host === 'docker.io' || host === 'index.docker.io') && !rest.includes('/');
-  return { host, rest: isOfficial ? `library/${rest}` : rest };
+/** The registry of image references that do not name one. */
+export const DEFAULT_REGISTRY = 'docker.io';
+
+/** The registry of an image and the image's path in it: `busybox:1` is docker.io's `library/busybox:1`. */
+export function locateImage(image: string): { readonly host: string; readonly path: string } {
+  const [first = '', ...rest] = image.split('/');
+  const isHost = rest.length > 0 && (/[.:]/u.test(first) || first === 'localhost' || first !== first.toLowerCase());
+  if (isHost) return { host: first, path: rest.join('/') };
+  return { host: DEFAULT_REGISTRY, path: rest.length === 0 ? `library/${image}` : image };
+}
+
+/** `registry:5000/a/b:tag@sha256:…` as name and tag (default `latest`). */
+export function parseImage(image: string): { readonly name: string; readonly tag: string } {
+  const [reference = ''] = image.split('@');
+  const colon = reference.lastIndexOf(':');
+  return colon > reference.lastIndexOf('/')
+    ? { name: reference.slice(0, colon), tag: reference.slice(colon + 1) }
+    : { name: reference, tag: 'latest' };
+}
+
+/** An image's repository with its registry: `docker.io/library/busybox` for `busybox:1`. */
+export function repositoryOf(image: string): string {
+  const { host, path } = locateImage(parseImage(image).name);
+  return host === DEFAULT_REGISTRY && !path.includes('/') ? `${host}/library/${path}` : `${host}/${path}`;
+}
+
+/** The name under which a runtime stores an image: the repository with the digest, or else with the tag. */
+export function fullImageName(image: string): string {
+  const [, digest] = image.split('@');
+  return repositoryOf(image) + (digest === undefined ? `:${parseImage(image).tag}` : `@${digest}`);
 }
 
 function digestProblem(name: string, hex: string): string | undefined {
@@ -40,7 +63,9 @@ function parseReference(image: string): ParsedReference {
   if (image.length > REFERENCE_LENGTH_MAX) return tooLong;
   if (/^[a-f\d]{64}$/u.test(image))
     return { problem: `invalid repository name (${image}), cannot specify 64-byte hexadecimal strings` };
-  const { host, rest } = splitRegistry(image);
+  const { host, path: given } = locateImage(image);
+  const isOfficial = (host === DEFAULT_REGISTRY || host === 'index.docker.io') && !given.includes('/');
+  const rest = isOfficial ? `library/${given}` : given;
   const [repository = ''] = rest.split(':');
   if (repository !== repository.toLowerCase())
     return { problem: `invalid reference format: repository name (${repository}) must be lowercase` };

@@ -10,7 +10,14 @@ export * from './field-error.ts';
 export * from './field-selector.ts';
 export * from './field-validation.ts';
 export * from './fnv.ts';
-export { imageReferenceProblem } from './image-reference.ts';
+export {
+  DEFAULT_REGISTRY,
+  fullImageName,
+  imageReferenceProblem,
+  locateImage,
+  parseImage,
+  repositoryOf,
+} from './image-reference.ts';
 export * from './int-or-string.ts';
 export * from './int64.ts';
 export * from './ip.ts';

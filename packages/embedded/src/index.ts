@@ -1,11 +1,4 @@
 export {
-  ExternalContainer,
-  hollowAnnotations,
-  referencedObjects,
-  type ContainerLaunch,
-  type VolumeMountPoint,
-} from '@naru/kubelet';
-export {
   timelessProfile,
   type CertificateSubject,
   type Identity,

@@ -22,7 +22,7 @@ async function dockerArchive(t: Test, RepoTags: readonly string[] | null, arch =
     'manifest.json': JSON.stringify([{ Config: 'config.json', RepoTags, Layers: [] }]),
     'config.json': JSON.stringify({ os: 'linux', architecture: arch }),
   });
-  return (await promisify(execFile)('tar', ['-c', '.'], { cwd, encoding: 'buffer' })).stdout;
+  return (await promisify(execFile)('tar', ['-c', '--format=pax', '.'], { cwd, encoding: 'buffer' })).stdout;
 }
 
 /** `naru load -` on a cluster without nodes. @returns its remarks */
@@ -50,6 +50,8 @@ await t.test('an unusable image archive is refused with the reason', async (t) =
   await t.rejects(load(t, await dockerArchive(t, ['app:1'], 's390x')), foreign);
   await t.rejects(load(t, oci('app:1', 's390x')), foreign);
   await t.rejects(load(t, Buffer.from('text\n'.repeat(300))), /not a complete tar archive/u);
+  for (const length of [520, 1100])
+    await t.rejects(load(t, oci('app:1').subarray(0, length)), /not a complete tar archive/u);
   await t.rejects(load(t, Buffer.alloc(0)), /docker save/u);
   await t.rejects(load(t, gzipSync(oci('app:1')).subarray(0, 100)), /failed to decompress gzip data/u);
   await t.rejects(load(t, Buffer.from('fd377a585a000004', 'hex')), /xz -dc/u);

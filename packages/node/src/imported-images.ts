@@ -3,7 +3,7 @@
  * `REPOSITORY@DIGEST`, and an import does not. If a node has such a name all the same, `naru load` adds a marker tag.
  */
 import { hash } from 'node:crypto';
-import { fullImageName, repositoryOf } from './image-name.ts';
+import { fullImageName, repositoryOf } from '@naru/api/image-reference';
 
 const MARKERS = 'naru.dev/loaded';
 
@@ -23,3 +23,6 @@ export function importedNames(names: readonly string[], pulledFrom: readonly str
     (name) => !isImportMarker(name) && (!pulled.has(repositoryOf(name)) || markers.has(importMarkerOf(name))),
   );
 }
+
+/** The image that is built into every node: a small HTTP server that answers with its tag. The process runtime runs no other. */
+export const HELLO_IMAGE = 'naru.dev/hello';

@@ -19,8 +19,7 @@ export {
   removeCgroup,
   type CgroupLimits,
 } from './cgroups.ts';
-export { DEFAULT_REGISTRY, fullImageName, HELLO_IMAGE, locateImage, parseImage, repositoryOf } from './image-name.ts';
-export { importedNames, importMarkerOf, isImportMarker } from './imported-images.ts';
+export { HELLO_IMAGE, importedNames, importMarkerOf, isImportMarker } from './imported-images.ts';
 export { listeningSockets, socketInodesOf } from './listening-sockets.ts';
 export { ensurePropagation, restorePropagation } from './mount-propagation.ts';
 export {
@@ -45,3 +44,6 @@ export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
 export { findProxy, nativeProxies, type FoundProxy, type NativeProxyName } from './native-proxies.ts';
 export { findProgram, hasProgram, withSystemPath } from './programs.ts';
 export { BULK_TIMEOUT_MS, runProgram, tryProgramSync, type ProgramError } from './run-program.ts';
+
+// Released exports that have moved. Import them from @naru/api.
+export { DEFAULT_REGISTRY, locateImage, parseImage } from '@naru/api/image-reference';

@@ -1,5 +1,5 @@
-import { allContainers, nodes, type Node, type Pod } from '@naru/api';
-import { HELLO_IMAGE, parseImage } from '@naru/node';
+import { allContainers, nodes, parseImage, type Node, type Pod } from '@naru/api';
+import { HELLO_IMAGE } from '@naru/node';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionPlugin } from '../registry/admission.ts';
 import { hasPodTemplate, podTemplateOf } from './pod-templates.ts';

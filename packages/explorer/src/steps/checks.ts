@@ -1,5 +1,6 @@
 /** Runs asserts. */
 import { messageOf } from '@naru/component/message-of';
+import { poll } from '@naru/component/poll';
 import { section } from '../explore/summary.ts';
 import { checkCommands } from './commands.ts';
 import { compute } from './compute.ts';
@@ -7,7 +8,6 @@ import type { Context } from './context.ts';
 import { conditionLines, DIFF_LEGEND, diffLines } from './diff.ts';
 import type { Assert, Check, ExpressionCheck, Mismatch, PatternCheck } from './model.ts';
 import { findObjects, labelOf } from './objects.ts';
-import { retry } from './retry.ts';
 
 /** Of the objects that fail to match a pattern without a name, the closest are shown. */
 const CANDIDATES_SHOWN = 3;
@@ -92,7 +92,7 @@ export async function runAssert({ checks, timeoutMs }: Assert, context: Context)
     for (const check of checks) failures.push(await runCheck(check, leftMs, context));
     return failures.flat();
   };
-  const failures = await retry(attempt, ({ length }) => length === 0, { timeoutMs, signal: context.signal });
+  const failures = await poll(attempt, ({ length }) => length === 0, { timeoutMs, signal: context.signal });
   if (failures.length === 0) return;
   const lines = failures.flatMap((each) => each());
   throw new Error(section(`the asserts did not pass within ${timeoutMs / 1000}s:`, lines, Infinity).join('\n'));

@@ -4,6 +4,7 @@ import { copyFileSync, existsSync, rmSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { createInterface } from 'node:readline';
 import { messageOf } from '@naru/component/message-of';
+import { poll } from '@naru/component/poll';
 import { hasProgram } from '@naru/node';
 import { guardTemporary } from '@naru/node';
 import { section } from '../explore/summary.ts';
@@ -14,7 +15,6 @@ import { compute } from './compute.ts';
 import type { Context, RunOptions } from './context.ts';
 import { DIFF_LEGEND } from './diff.ts';
 import type { Bindings, Command, Invocation } from './model.ts';
-import { retry } from './retry.ts';
 import { verdictOn } from './verdict.ts';
 
 /** The end of the output that a failure shows. */
@@ -132,7 +132,7 @@ async function execute(command: Command, context: Context): Promise<Ending> {
 
 /** A command that fails because a webhook is down is repeated, as writes are. @returns its outputs */
 export async function runCommand(command: Command, context: Context): Promise<Bindings> {
-  const ending = await retry(
+  const ending = await poll(
     async () => await execute(command, context),
     ({ error, output }) => error === null || !WEBHOOK_DOWN.test(output),
     { timeoutMs: Number.isFinite(command.timeoutMs) ? command.timeoutMs : RETRY_MS_MAX, signal: context.signal },

@@ -1,6 +1,7 @@
 /** Runs the operations that write and delete objects. */
 import { isAlreadyExists, isConflict, isNotFound, isStatusError, type KubeObject } from '@naru/api';
 import { messageOf } from '@naru/component/message-of';
+import { poll } from '@naru/component/poll';
 import { section } from '../explore/summary.ts';
 import { isUnreachable } from '../unreachable.ts';
 import { compute } from './compute.ts';
@@ -8,7 +9,6 @@ import type { Context } from './context.ts';
 import { DIFF_LEGEND } from './diff.ts';
 import type { Bindings, Delete, TestObject, Write } from './model.ts';
 import { findObjects, labelOf, placeOf, type Found } from './objects.ts';
-import { retry } from './retry.ts';
 import { verdictOn, type Verdict } from './verdict.ts';
 
 /** How long a write waits for its kind, whose CRD may just have been created. */
@@ -38,7 +38,7 @@ async function perform(
     const result = { object: response ?? object, error: error === undefined ? null : messageOf(error) };
     return { error, verdict: await verdictOn(result, request, context) };
   };
-  const { error, verdict } = await retry(
+  const { error, verdict } = await poll(
     attempt,
     (each) => !isTransient(each.error) && (each.verdict.ok || !retriesAnyFailure),
     { timeoutMs, signal: context.signal },
@@ -68,7 +68,7 @@ export async function runWrite(
   const given = await compute(write.object, context);
   const { apiVersion, kind } = given;
   const timeoutMs = Math.min(write.timeoutMs, DISCOVERY_MS_MAX);
-  await retry(async () => await discovery.findKind(apiVersion, kind), Boolean, { timeoutMs, signal });
+  await poll(async () => await discovery.findKind(apiVersion, kind), Boolean, { timeoutMs, signal });
   const { resource, namespace } = await placeOf(given, context).catch(failureOf(write, given));
   const options = { ...write.request, namespace };
   // The write is unconditional, also for an object that was saved from a cluster.
@@ -132,7 +132,7 @@ export async function runDelete(operation: Delete, context: Context): Promise<vo
   const deleted: Found[][] = [];
   for (const address of await compute(operation.objects, context))
     deleted.push(await requestDeletion(operation, address, context));
-  const problems = await retry(
+  const problems = await poll(
     async () => (await Promise.all(deleted.flat().map(async (each) => await whyNotDeleted(each, context)))).flat(),
     ({ length }) => length === 0,
     { timeoutMs, signal: context.signal },

@@ -1,6 +1,5 @@
-import { isJsonObject, type Secret } from '@naru/api';
+import { DEFAULT_REGISTRY, isJsonObject, locateImage, type Secret } from '@naru/api';
 import { messageOf } from '@naru/component';
-import { DEFAULT_REGISTRY, locateImage } from '@naru/node';
 import type { AuthConfig } from '../runtime-service.ts';
 
 /** A credential for a registry, and the Secret that holds it. */

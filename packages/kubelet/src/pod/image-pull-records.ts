@@ -6,9 +6,9 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isJsonObject } from '@naru/api';
+import { fullImageName, isJsonObject, repositoryOf } from '@naru/api';
 import { writeDurablySync } from '@naru/component';
-import { fullImageName, importedNames, repositoryOf } from '@naru/node';
+import { importedNames } from '@naru/node';
 import type { PullCredential } from '../plan/registry-credentials.ts';
 import type { ImageService, ImageStore } from '../runtime-service.ts';
 

@@ -15,6 +15,7 @@ import { open, stat, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { RefusedError } from '../base/errors.ts';
+import { asNodeStream, tarEntries } from '../base/tar-entries.ts';
 import { decodeMachines, encodeMachines, type Machine } from '../spec/machines.ts';
 import { keyFiles, unusableKey, type ClusterKeys } from './cluster-keys.ts';
 
@@ -85,7 +86,7 @@ export async function* encodeArchive(
   if (options !== undefined) small.set(OPTIONS, Buffer.from(options));
   for (const [name, text] of keys) small.set(`pki/${name}`, Buffer.from(text));
   for (const [i, { path, data }] of files.entries()) small.set(`files/${copyPathOf(path, i)}`, data);
-  // Loaded lazily, like the reader below, because most commands need neither.
+  // Loaded lazily, because most commands do not need it.
   const archive = (await import('tar-stream')).pack();
   const sums = new Map<string, string>();
   const add = async (name: string, size: number, chunks: AsyncIterable<Buffer> | Iterable<Buffer>): Promise<void> =>
@@ -100,9 +101,6 @@ export async function* encodeArchive(
   void fill().catch((error: Error) => archive.destroy(error));
   yield* archive as AsyncIterable<Buffer>;
 }
-
-/** tar-stream's streams work with Node's, but have types of their own. */
-const asNodeStream = (stream: unknown): NodeJS.WritableStream => stream as NodeJS.WritableStream;
 
 /** Tells a full backup from a plain snapshot. @throws RefusedError if the file is unreadable */
 export async function isArchive(file: string): Promise<boolean> {
@@ -121,13 +119,10 @@ async function readEntries(
   file: string,
   snapshot: string,
 ): Promise<{ readonly small: ReadonlyMap<string, Buffer>; readonly sums: ReadonlyMap<string, string> }> {
-  const archive = (await import('tar-stream')).extract();
-  // A failure destroys `archive`, and so ends the loop below.
-  void pipeline(createReadStream(file), asNodeStream(archive)).catch(() => undefined);
   const small = new Map<string, Buffer>();
   const sums = new Map<string, string>();
   let bytes = 0;
-  for await (const entry of archive) {
+  for await (const entry of await tarEntries(file)) {
     const { type, size } = entry.header;
     // An archive that was unpacked and packed again has directories, and perhaps this prefix.
     const name = entry.header.name.replace(/^\.\//u, '');

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { isFakeNode, isNotFound, NODE_DOWN_ANNOTATION, nodes, serviceAccounts } from '@naru/api';
 import { loadKubeconfig, RestClient, unlessGone, type RestClientOptions } from '@naru/client';
 import { encodeYaml } from '@naru/component/configuration';
+import { until } from '@naru/component/poll';
 import { runsController, shapeOf } from '@naru/embedded';
 import { kubeconfigOf } from '@naru/embedded/kubeconfig';
 import { endGuarded, spawnGuarded } from '@naru/node';
@@ -66,12 +67,8 @@ function startGuard(options: WorkerOptions): Guard {
 }
 
 async function pollUntil(goal: string, isDone: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
-  const deadline = performance.now() + READY_TIMEOUT_MS;
-  while (!(await isDone())) {
-    if (performance.now() > deadline) throw new ClusterError(`timed out waiting for ${goal}`);
-    await delay(POLL_MS);
-    signal.throwIfAborted();
-  }
+  if (!(await until(isDone, READY_TIMEOUT_MS, { signal, intervalMs: POLL_MS })))
+    throw new ClusterError(`timed out waiting for ${goal}`);
 }
 
 async function untilDefaultServiceAccount(api: RestClientOptions, signal: AbortSignal): Promise<void> {

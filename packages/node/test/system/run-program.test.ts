@@ -20,18 +20,18 @@ await t.test('a failure has the command, the exit status and stderr', async (t) 
   await t.rejects(sh(script, { input: 'unread'.repeat(1 << 20) }), failure);
   t.throws(() => runProgramSync('sh', ['-c', script]), failure);
   t.equal(tryProgramSync('sh', ['-c', script]), '');
-  await t.rejects(sh('exit 4'), { reason: 'exit status 4' });
-  await t.rejects(sh('kill -9 $$'), { reason: 'the process was killed by SIGKILL' });
+  await t.rejects(sh('exit 4'), /failed: exit status 4$/u);
+  await t.rejects(sh('kill -9 $$'), /failed: the process was killed by SIGKILL$/u);
   await t.rejects(runProgram('/no/such/program', []), { code: 'ENOENT' });
   await t.rejects(runProgram('/dev/null/program', []), { code: 'ENOTDIR' });
 });
 
 await t.test('a program is stopped at its deadline, at the limit of its output, and on abort', async (t) => {
-  await t.rejects(sh('exec sleep 1000', { timeoutMs: 10 }), { reason: 'it did not finish within 0.01s' });
+  await t.rejects(sh('exec sleep 1000', { timeoutMs: 10 }), /failed: it did not finish within 0.01s$/u);
   t.throws(() => runProgramSync('sleep', ['1000'], { timeoutMs: 10 }), { code: 'ETIMEDOUT' });
-  await t.rejects(sh('exec head -c 300M /dev/zero'), { reason: 'its output is too large' });
+  await t.rejects(sh('exec head -c 300M /dev/zero'), /failed: its output is too large$/u);
   const stop = new AbortController();
   const options = { signal: stop.signal, onLine: () => stop.abort() };
-  await t.rejects(sh('trap "" TERM; echo; exec sleep 1000', options), { reason: 'it was canceled' });
-  await t.rejects(sh('true', options), { reason: 'it was canceled' });
+  await t.rejects(sh('trap "" TERM; echo; exec sleep 1000', options), /failed: it was canceled$/u);
+  await t.rejects(sh('true', options), /failed: it was canceled$/u);
 });

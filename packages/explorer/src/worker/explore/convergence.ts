@@ -2,11 +2,11 @@
  * The wait at the end of a step. The cluster cannot see whether an operator is busy or waits to retry, so a step does not end after
  * a fixed time: it ends when the objects match the fault-free run, and fails only when progress has stopped.
  */
+import { until } from '@naru/component/poll';
 import type { EmbeddedCluster } from '@naru/embedded';
 import { ClusterError } from '@naru/testing-core';
 import { describeCall, isEvent, isIncidental, isWrite, type Call } from '../faults/fault.ts';
 import type { Operator } from '../faults/operator.ts';
-import { until } from '../until.ts';
 import type { Comparison, Difference, State } from './comparison.ts';
 import type { Journal } from './journal.ts';
 import { sizeOf } from './output.ts';

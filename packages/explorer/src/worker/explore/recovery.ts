@@ -1,9 +1,9 @@
 /** The recovery after a fault: the operator gets time to act on it, and then a held watch is released. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { until } from '@naru/component/poll';
 import { isEvent, isIncidental, isWrite, targetOf, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import type { Operator } from '../faults/operator.ts';
-import { until } from '../until.ts';
 
 /** How long the operator gets to react to a failed request. It is longer than `Retry-After`. */
 const RETRY_MS_MAX = 1500;

@@ -1,12 +1,12 @@
 /** One run of the scenario, without faults or with at most one in each step. */
 import { messageOf } from '@naru/component/message-of';
+import { until } from '@naru/component/poll';
 import type { EmbeddedSnapshot } from '@naru/embedded';
 import { ClusterError } from '@naru/testing-core';
 import type { CallContext } from '@naru/testing-core/worker';
 import { stepName } from '../../names.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import { Operator, type OperatorOptions } from '../faults/operator.ts';
-import { until } from '../until.ts';
 import type { Difference } from './comparison.ts';
 import type { Idleness } from './convergence.ts';
 import { newOutputFile, sizeOf } from './output.ts';

@@ -1,7 +1,7 @@
 /** A watch fault that lasts beyond its step, so that the operator sees the changes of several steps as one. */
+import { until } from '@naru/component/poll';
 import type { Fault } from '@naru/testing-core';
 import type { ArmedFault } from '../faults/injector.ts';
-import { until } from '../until.ts';
 import type { Comparison, Difference, State } from './comparison.ts';
 
 /** A scenario that keeps control for this long while the watch is held back is waiting for the operator. */

@@ -1,5 +1,6 @@
 /** The calls behind `runOperator()`. An operator is known by the ID of its callback, and a fault by its index. */
 import assert from 'node:assert/strict';
+import { until } from '@naru/component/poll';
 import { admin } from '@naru/embedded';
 import { ClusterError, type Fault, type RunOperatorOptions } from '@naru/testing-core';
 import { checkOptions, record, type Callback } from '@naru/testing-core/calls';
@@ -7,7 +8,6 @@ import { embeddedOf, timeoutMsOf, timeoutRule, userOf } from '@naru/testing-core
 import type { OperatorControl, StandInSpec } from '../../launcher.ts';
 import type { ExplorerContext } from '../context.ts';
 import { StandIn } from '../stand-in/stand-in.ts';
-import { until } from '../until.ts';
 import { checkFault, describeCall, describeFault, watchedNamespaces } from './fault.ts';
 import type { ArmedFault } from './injector.ts';
 import { Operator } from './operator.ts';

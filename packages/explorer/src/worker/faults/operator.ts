@@ -1,11 +1,11 @@
 import { messageOf } from '@naru/component/message-of';
+import { until } from '@naru/component/poll';
 import { ClusterError } from '@naru/testing-core';
 import type { Callback, Invoke } from '@naru/testing-core/calls';
 import type { OperatorControl, OperatorOrder, OperatorStatus } from '../../launcher.ts';
 import { optionName, type Names } from '../../names.ts';
 import type { PodProcess } from '../stand-in/pod-process.ts';
 import type { StandIn } from '../stand-in/stand-in.ts';
-import { until } from '../until.ts';
 import { isFailedStart, isWrite } from './fault.ts';
 import { Injector, type Administrator, type ArmedFault } from './injector.ts';
 import type { Listener, Proxy } from './proxy.ts';

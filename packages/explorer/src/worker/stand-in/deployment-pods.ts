@@ -20,7 +20,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
-import { hollowAnnotations } from '@naru/embedded';
+import { hollowAnnotations } from '@naru/kubelet';
 import { ClusterError } from '@naru/testing-core';
 import { OptionError } from '@naru/testing-core/calls';
 import { describeEvents } from '@naru/testing-core/worker';

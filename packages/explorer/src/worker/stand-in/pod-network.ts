@@ -4,10 +4,10 @@ import { pipeline } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import type { Pod } from '@naru/api';
 import { formatHostPort, type HostPort } from '@naru/component';
+import { until } from '@naru/component/poll';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { ClusterError } from '@naru/testing-core';
 import type { Listener } from '../faults/proxy.ts';
-import { until } from '../until.ts';
 import type { Namespaces } from './namespaces.ts';
 
 /** How long the previous process gets to release its ports. */

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, realpathSync, writeFileSync } from 
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { messageOf } from '@naru/component/message-of';
-import type { ContainerLaunch, VolumeMountPoint } from '@naru/embedded';
+import type { ContainerLaunch, VolumeMountPoint } from '@naru/kubelet';
 import { isWithin, removeTree } from '@naru/node';
 import type { StandInProcess, StandInSpec } from '../../launcher.ts';
 import { windowsVariable } from '../../windows-command.ts';

@@ -1,12 +1,13 @@
 import type { Container, Pod, Stored } from '@naru/api';
 import type { Client } from '@naru/client';
 import { messageOf } from '@naru/component/message-of';
-import { ExternalContainer, referencedObjects, type EmbeddedCluster } from '@naru/embedded';
+import { until } from '@naru/component/poll';
+import type { EmbeddedCluster } from '@naru/embedded';
+import { ExternalContainer, referencedObjects } from '@naru/kubelet';
 import { ClusterError, type Identity } from '@naru/testing-core';
 import type { StandInSpec } from '../../launcher.ts';
 import type { Listener, Proxy } from '../faults/proxy.ts';
 import { StoreFollower } from '../store-follower.ts';
-import { until } from '../until.ts';
 import { containerOf, DeploymentPods } from './deployment-pods.ts';
 import { releaseLeases } from './leases.ts';
 import { OutsideRelay } from './outside-relay.ts';

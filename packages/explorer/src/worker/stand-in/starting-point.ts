@@ -1,8 +1,8 @@
 import { secrets } from '@naru/api';
 import { unlessGone } from '@naru/client';
+import { until } from '@naru/component/poll';
 import type { EmbeddedCluster, EmbeddedSnapshot } from '@naru/embedded';
 import { Operator, type OperatorOptions } from '../faults/operator.ts';
-import { until } from '../until.ts';
 import type { StandIn } from './stand-in.ts';
 
 /** An operator that is Ready and has been silent for this long has written its certificate, if it has one. */

@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
-import { HELLO_IMAGE, parseImage } from '@naru/node';
+import { parseImage } from '@naru/api';
+import { HELLO_IMAGE } from '@naru/node';
 import { StartError } from '../../errors.ts';
 import type { Image, ImageService } from '../../runtime-service.ts';
 

@@ -1,6 +1,6 @@
 /** The image commands of local and Compose clusters. */
+import { fullImageName } from '@naru/api';
 import { messageOf } from '@naru/component';
-import { fullImageName } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
 import { formatTable, type CommandContext } from '../../base/terminal.ts';
 import { shortDigest } from '../../host/containerd/image-references.ts';

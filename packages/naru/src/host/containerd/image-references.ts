@@ -1,5 +1,6 @@
 /** containerd keeps several references to an image: its tags, its ID and, after a pull, its digest. Users see one row per name. Pure. */
-import { importedNames, importMarkerOf, isImportMarker, repositoryOf } from '@naru/node';
+import { repositoryOf } from '@naru/api';
+import { importedNames, importMarkerOf, isImportMarker } from '@naru/node';
 import { builtInImageNames } from '../images/built-in-images.ts';
 import type { NodeImage } from '../images/image-store.ts';
 

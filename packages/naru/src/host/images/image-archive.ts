@@ -5,8 +5,11 @@ import { join, normalize } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
-import { removeTree, runProgram } from '@naru/node';
+import { removeTree } from '@naru/node';
+import { tarEntries } from '../../base/tar-entries.ts';
 
+const HEADER_BYTES = 512;
+const DOCUMENT_BYTES_MAX = 16 * 1024 * 1024;
 /** Bounds the traversal of nested indexes. Digests rule out cycles only in well-formed archives. */
 const DOCUMENTS_MAX = 2000;
 
@@ -81,17 +84,18 @@ export class ImageArchive implements AsyncDisposable {
 
   /** @throws Error with a message for the user */
   async images(): Promise<readonly ArchivedImage[]> {
-    const listed = await this.#tar('--list').catch(() => {
+    const entries = await this.#index().catch(() => {
       throw new Error('not a complete tar archive; create one with `docker save NAME:TAG`');
     });
-    const entries = new Map(listed.split('\n').map((each) => [normalize(each), each]));
     let documents = 0;
     const read = async <T>(name: string): Promise<T | undefined> => {
       const entry = entries.get(normalize(name));
       if (entry === undefined) return undefined;
       if (++documents > DOCUMENTS_MAX)
         throw new Error(`more than ${DOCUMENTS_MAX} manifests; load fewer images at once`);
-      return JSON.parse(await this.#tar('--extract', '--to-stdout', '--occurrence', '--', entry)) as T;
+      if (entry.size > DOCUMENT_BYTES_MAX) throw new Error(`${name} is too large for a manifest`);
+      const { buffer } = await this.#file.read({ buffer: Buffer.alloc(entry.size), position: entry.position });
+      return JSON.parse(buffer.toString()) as T;
     };
     const platformsOf = async (name: string): Promise<readonly string[]> => {
       const { manifests, config, os, architecture } = (await read<OciDocument>(name)) ?? {};
@@ -122,8 +126,14 @@ export class ImageArchive implements AsyncDisposable {
     await this.#file.close();
   }
 
-  async #tar(...args: readonly string[]): Promise<string> {
-    return (await runProgram('tar', [`--file=${pathOf(this.#file)}`, ...args])).stdout;
+  /** Where the content of each entry is in the file. */
+  async #index() {
+    const entries = new Map<string, { readonly position: number; readonly size: number }>();
+    for await (const entry of await tarEntries(pathOf(this.#file))) {
+      entries.set(normalize(entry.header.name), { position: entry.offset + HEADER_BYTES, size: entry.header.size });
+      entry.resume();
+    }
+    return entries;
   }
 
   async #decompress(spoolDir: string): Promise<void> {

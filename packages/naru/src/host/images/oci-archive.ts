@@ -30,7 +30,10 @@ function tarHeader({ name, data = Buffer.alloc(0), mode = 0o644, link }: ImageFi
   return header;
 }
 
-/** A reproducible tar archive. Names must not exceed 100 bytes. */
+/**
+ * A reproducible tar archive. Names must not exceed 100 bytes. Its bytes determine the IDs of the built-in images, which
+ * therefore do not depend on a library.
+ */
 export function tar(entries: readonly ImageFile[]): Buffer {
   const parts = entries.flatMap((entry) => {
     const { data = Buffer.alloc(0) } = entry;
