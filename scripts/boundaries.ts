@@ -95,6 +95,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'server/request-options.ts',
     'server/api-request.ts',
     'server/api-responder.ts',
+    'server/certificate-metrics.ts',
+    'server/request-metrics.ts',
     'server/metrics.ts',
     'server/filters',
     'server/proxy',

@@ -342,8 +342,24 @@ await t.test('the Available condition gives the reason for an outage', async (t)
   t.match(await available(`v1.${group}`, 'FailedDiscoveryCheck'), {
     message: `failing or missing response from https://127.0.0.1:${port}/apis/${group}/v1: bad status from https://127.0.0.1:${port}/apis/${group}/v1: 500`,
   });
+  const metrics = async (): Promise<string> => (await api.request('GET', '/metrics')).text;
+  const unavailable = async (): Promise<string[]> =>
+    (await metrics()).split('\n').filter((line) => line.startsWith('aggregator_') && line.includes(group));
+  const gauge = `aggregator_unavailable_apiservice{name="v1.${group}"}`;
+  t.same(await unavailable(), [`${gauge} 1`], 'it has never been available, so there is no outage to count');
+  await ok(503, 'GET', animals);
+  t.match(await metrics(), /^apiserver_request_terminations_total.*"animals".*component="aggregator",code="503"/mu);
+  t.notMatch(await metrics(), /^apiserver_request_total.*code="503"/mu);
   isHealthy = true;
   t.match(await available(`v1.${group}`, 'Passed'), { status: 'True', message: 'all checks passed' });
+  await ok(200, 'PATCH', `${slices}/zoo-1`, { body: { endpoints: [] }, ...merge });
+  await available(`v1.${group}`, 'MissingEndpoints');
+  await ok(200, 'PATCH', `${slices}/zoo-1`, { body: { endpoints: [here] }, ...merge });
+  await available(`v1.${group}`, 'Passed');
+  t.same(await unavailable(), [
+    `${gauge} 0`,
+    `aggregator_unavailable_apiservice_total{name="v1.${group}",reason="MissingEndpoints"} 1`,
+  ]);
 });
 
 await t.test(

@@ -8,6 +8,7 @@ import { TestAuthority, VirtualClock, type CertifiedKey } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { createAuthenticator } from '../src/authentication/cluster-authenticator.ts';
 import { identityHeaders } from '../src/authentication/request-header-authenticator.ts';
+import { ServerMetrics } from '../src/server/metrics.ts';
 
 const [clients, proxies] = await Promise.all([TestAuthority.create('clients'), TestAuthority.create('proxies')]);
 const subject = [{ CN: ['proxy'] }];
@@ -84,6 +85,17 @@ await t.test('a certificate stops authenticating an open connection when it expi
   const later = Date.now() + 7_200_000;
   const clock = Object.assign(new VirtualClock(), { now: () => later });
   t.equal(await userOf(proxy, asAlice, { clock }), 401);
+});
+
+await t.test('the remaining lifetime of a client certificate is measured for each request', async (t) => {
+  const { clientCertificates, registry } = new ServerMetrics();
+  const notAfter = new Date('2081-01-01');
+  const clock = Object.assign(new VirtualClock(), { now: () => notAfter.getTime() - 90_000_000 });
+  const socket = await socketOf(await clients.issue({ subject, notAfter }));
+  for (const each of [socket, socket, await socketOf({})]) clientCertificates.observe(each, clock);
+  const text = await registry.getSingleMetricAsString('apiserver_client_certificate_expiration_seconds');
+  t.match(text, /\{le="86400"\} 0\n\w+\{le="172800"\} 2\n/u);
+  t.match(text, /_sum 180000\n\w+_count 2$/u);
 });
 
 await t.test('the first user name counts, groups and extra values add up, and empty groups are dropped', async (t) => {

@@ -14,6 +14,7 @@ export { sharePort } from './http/shared-port.ts';
 export { onUpgrade, upgradeResponse } from './http/upgrades.ts';
 export { messageOf } from './message-of.ts';
 export { leaderStatus } from './metrics/leader-election-metrics.ts';
+export { PlainHistogram, registerPlainHistograms, registerPlainValues } from './metrics/plain-metrics.ts';
 export { collectProcessMetrics } from './metrics/process-metrics.ts';
 export { checkpointMetrics } from './metrics/registry.ts';
 export { RestClientMetrics } from './metrics/rest-client-metrics.ts';
@@ -101,7 +102,7 @@ export { ExpiringCache } from './time/expiring-cache.ts';
 export { deferReset } from './http2/defer-reset.ts';
 export { startTimeout, timeoutSignal } from './time/timeout.ts';
 export { TurnBarrier } from './time/turn-barrier.ts';
-export { gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';
+export { buildInfo, gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';
 export { WorkQueue, type QueueWorkers, type WorkQueueOptions } from './time/work-queue.ts';
 
 // Released exports that have moved. Import them from @naru/node.

@@ -44,6 +44,7 @@ import { UpgradeTunnels } from '../server/proxy/upgrade-tunnels.ts';
 import { apiServiceName, remoteServiceOf } from './api-services.ts';
 import { AutoRegistration } from './auto-registration.ts';
 import { availabilityOf } from './availability.ts';
+import { AvailabilityMetrics } from './availability-metrics.ts';
 import type { RemoteGroupVersion } from '../server/handlers/merged-documents.ts';
 import { RemoteApi, type RemoteDiscovery } from './remote-api.ts';
 import { userHeaders } from './remote-client.ts';
@@ -69,6 +70,8 @@ interface ForwardedRequest {
   readonly raw: HttpRequest;
   readonly response: HttpResponse;
   readonly user: UserInfo;
+  /** Called if the request is refused because its APIService is unavailable. */
+  readonly onUnavailable: () => void;
 }
 
 interface Remote {
@@ -88,6 +91,7 @@ const groupVersionPath = /^\/apis\/(?<group>[^/?]+)\/(?<version>[^/?]+)(?:[/?]|$
 export class Aggregator {
   readonly #options: AggregatorOptions;
   readonly #registration: AutoRegistration;
+  readonly #availability: AvailabilityMetrics;
   readonly #queue: WorkQueue<string>;
   /** Extension API servers by APIService name. */
   readonly #remotes = new Map<string, Remote>();
@@ -97,6 +101,7 @@ export class Aggregator {
     this.#options = options;
     const { clock, registry } = options;
     this.#registration = new AutoRegistration(options);
+    this.#availability = new AvailabilityMetrics(registry);
     const metrics = new WorkQueueMetrics({ registry, name: 'RemoteAvailabilityController', clock });
     this.#queue = new WorkQueue({ clock, metrics, ...RETRY });
   }
@@ -181,8 +186,12 @@ export class Aggregator {
   async #reconcile(name: string): Promise<void> {
     const { stack, certificate, resolver } = this.#options;
     const apiService = stack.caches.get(apiServices, '', name);
-    if (apiService === undefined) return;
+    if (apiService === undefined) {
+      this.#availability.forget(name);
+      return;
+    }
     const available = await availabilityOf(apiService, { store: stack.caches, certificate, resolver });
+    this.#availability.checked(name, available);
     const remote = this.#remotes.get(name);
     const failedCheck = available.reason === 'FailedDiscoveryCheck' ? available.message : undefined;
     if (failedCheck === undefined || !this.#isOverruled(name)) {
@@ -248,13 +257,14 @@ export class Aggregator {
   }
 
   /** Proxies a request for which `serves` returned true. Errors are written as plain text, as upstream. */
-  async forward(path: string, { raw, response, user }: ForwardedRequest): Promise<void> {
+  async forward(path: string, { raw, response, user, onUnavailable }: ForwardedRequest): Promise<void> {
     const remote = this.#remoteOf(path);
     let origin: string;
     try {
       if (remote === undefined || !isUsable(remote)) throw new Error('service unavailable');
       origin = remote.api.origin();
     } catch {
+      onUnavailable();
       refuse(response, 503, 'service unavailable');
       return;
     }

@@ -1,6 +1,6 @@
 /** Metrics of API Priority and Fairness. The request path only updates plain numbers; labels are resolved at scrape time. */
 import { Counter, Gauge, type Registry } from 'prom-client';
-import { PlainHistogram, registerPlainHistograms } from './plain-histogram.ts';
+import { PlainHistogram, registerPlainHistograms } from '@naru/component';
 
 /** Upstream's histogram buckets, in seconds. */
 const durationBuckets = [0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30];

@@ -1,5 +1,6 @@
 import type { Resource, UnstructuredObject } from '@naru/api';
 import type { UserInfo } from '../authentication/authenticator.ts';
+import type { WaitTimer } from '../request/wait-timer.ts';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 
 type AdmissionOperation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
@@ -32,6 +33,8 @@ export interface AdmissionAttributes {
   warn(message: string): void;
   /** Adds to the annotations of the request's audit event. */
   annotate?(key: string, value: string): void;
+  /** Measures the waits that the latency SLI excludes. */
+  readonly waits?: WaitTimer | undefined;
 }
 
 /**

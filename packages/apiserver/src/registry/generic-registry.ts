@@ -593,6 +593,7 @@ export class GenericRegistry {
       oldObject,
       ...(context.options === undefined ? {} : { options: context.options }),
       ...(context.annotate === undefined ? {} : { annotate: context.annotate }),
+      waits: context.waits,
       warn: (message) => context.warn(message),
     };
   }

@@ -1,5 +1,6 @@
 import type { FieldValidation } from '@naru/api';
 import type { UserInfo } from '../authentication/authenticator.ts';
+import type { WaitTimer } from './wait-timer.ts';
 
 /** How to treat unknown and duplicate fields (the `fieldValidation` parameter). */
 export type { FieldValidation } from '@naru/api';
@@ -33,6 +34,8 @@ export interface RequestContext {
   readonly nowMs: number;
   /** If undefined, the write leaves managedFields unchanged. */
   readonly fieldManager?: FieldManager;
+  /** Measures the waits that the latency SLI excludes. */
+  readonly waits?: WaitTimer | undefined;
   /** Adds an annotation to the audit event. */
   annotate?(key: string, value: string): void;
   /** Adds a Warning header. */

@@ -10,6 +10,7 @@ import { FIELD_MANAGER_BYTES_MAX } from '@naru/api/rules';
 import type { MediaType } from './negotiation/negotiation.ts';
 import { mediaTypeOf, type RequestBody } from './negotiation/request-body.ts';
 import type { RequestInfo } from '../request/request-info.ts';
+import type { WaitTimer } from '../request/wait-timer.ts';
 import type { ReadView } from './negotiation/version-view.ts';
 import { writeOptionsOf } from './request-options.ts';
 import type { Warnings } from './warnings.ts';
@@ -33,6 +34,8 @@ export interface ApiRequest {
   /** The request's entry in the audit log. */
   readonly audit?: AuditEntry | undefined;
   readonly warnings: Warnings;
+  /** Measures the waits that the latency SLI excludes. */
+  readonly waits?: WaitTimer | undefined;
 }
 
 /** A request to a path outside `/api` and `/apis`. */
@@ -76,6 +79,7 @@ export function requestContextOf(request: ApiRequest): RequestContext {
       applies,
     },
     ...(audit === undefined ? {} : { annotate: (key: string, value: string) => audit.annotate(key, value) }),
+    waits: request.waits,
     warn: (message) => request.warnings.add(message),
   };
 }

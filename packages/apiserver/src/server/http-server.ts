@@ -40,6 +40,7 @@ import { impersonatedUser } from './filters/impersonation.ts';
 import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
 import { streamSubresources } from './proxy/kubelet-proxy.ts';
 import type { ServerMetrics } from './metrics.ts';
+import type { RequestSeries } from './request-metrics.ts';
 import { Negotiator, type MediaType } from './negotiation/negotiation.ts';
 import { isTooDeep, readRequestBody } from './negotiation/request-body.ts';
 import { YamlWorkerPool } from './negotiation/yaml-worker-pool.ts';
@@ -47,6 +48,7 @@ import { acceptUpgrades, isStreamUpgrade, isUpgrade } from './proxy/upgrade-tunn
 import { beginDeadline } from './filters/request-deadline.ts';
 import { Warnings } from './warnings.ts';
 import { requestInfoOf, splitUrl, type RequestInfo } from '../request/request-info.ts';
+import { WaitTimer } from '../request/wait-timer.ts';
 import { TooManyRequests, writeTooManyRequests, type RequestLimiter } from '../flowcontrol/request-limiter.ts';
 
 /** Maximum request body size, as upstream. */
@@ -100,6 +102,7 @@ interface RequestDelegate {
       readonly raw: HttpRequest;
       readonly response: HttpResponse;
       readonly user: UserInfo;
+      readonly onUnavailable: () => void;
     },
   ): Promise<void>;
 }
@@ -115,6 +118,8 @@ interface Passed {
   readonly user: UserInfo;
   readonly release: () => void;
   readonly audit: AuditEntry | undefined;
+  readonly series: RequestSeries;
+  readonly waits: WaitTimer;
 }
 
 /** Subresources that connect to a pod, a Service or a node. */
@@ -281,7 +286,7 @@ class RequestFilters {
 
   /** Runs before the body is read; the order is upstream's (k8s.io/apiserver/pkg/server, DefaultBuildHandlerChain). */
   async pass(request: FastifyRequest, reply: FastifyReply): Promise<void> {
-    const { authorizer, metrics, clock, auditor, limiter, isClosing, isDraining, delegate } = this.#options;
+    const { authorizer, metrics, auditor, limiter, isClosing, isDraining, delegate } = this.#options;
     const raw: HttpRequest = request.raw;
     const response: HttpResponse = reply.raw;
     response.setMaxListeners(LISTENERS_MAX);
@@ -296,17 +301,16 @@ class RequestFilters {
     }
     const longRunning = isLongRunning(info);
     const audited = { info, raw, response, longRunning };
-    if (!longRunning) this.#beginDeadline(audited, query);
-    if (isDraining() && isApiPath(info.path)) throw newShuttingDown();
-    const begun = clock.monotonic();
-    const dryRun = query.has('dryRun');
-    if (longRunning) metrics.longRunningStarted(info);
-    const work = response.closed ? undefined : clock.virtual?.begin(workOf(audited));
-    response.once('close', () => {
-      work?.[Symbol.dispose]();
-      const seconds = (clock.monotonic() - begun) / 1000;
-      metrics.finished(info, { code: response.statusCode, seconds, dryRun, longRunning });
+    const isAggregated = delegate?.serves(info.path) === true;
+    const series = metrics.requests.seriesOf({
+      info,
+      longRunning,
+      isAggregated,
+      contentType: raw.headers['content-type'],
     });
+    if (!longRunning) this.#beginDeadline(audited, query, series);
+    if (isDraining() && isApiPath(info.path)) throw newShuttingDown();
+    const waits = this.#measure(audited, query, series);
     const caller = await this.#authenticate(audited);
     const audit = auditor?.begin(audited, caller);
     if (info.isResourceRequest && !longRunning) await this.#barrier.wait();
@@ -315,7 +319,14 @@ class RequestFilters {
     const impersonated = impersonation === undefined ? undefined : await impersonation;
     if (impersonated !== undefined) audit?.setImpersonatedUser(impersonated);
     const user = impersonated ?? caller;
-    const release = await limiter.acquire({ info, user, query, response, longRunning });
+    let release: () => void;
+    try {
+      const seats = limiter.acquire({ info, user, query, response, longRunning });
+      release = await (seats instanceof Promise ? waits.measure(seats) : seats);
+    } catch (error) {
+      if (error instanceof TooManyRequests) series.terminated(429);
+      throw error;
+    }
     if (response.closed) release();
     else response.once('close', release);
     const attributes: AuthorizationAttributes = { user, ...info };
@@ -327,15 +338,35 @@ class RequestFilters {
     }
     if (raw.headers.expect !== undefined && raw.httpVersion !== '1.0' && !response.headersSent)
       response.writeContinue();
-    this.#passed.set(raw, { info, query, user, release, audit });
+    this.#passed.set(raw, { info, query, user, release, audit, series, waits });
     // Handle proxied requests before fastify buffers the body, which may have any size.
     if (info.subresource === 'proxy' || delegate?.serves(info.path) === true) await this.handle(request, reply);
   }
 
+  /** Tracks a request until its response closes, for the metrics and for virtual time. */
+  #measure(request: AuditedRequest, query: URLSearchParams, series: RequestSeries): WaitTimer {
+    const { clock } = this.#options;
+    const { response, longRunning } = request;
+    const waits = new WaitTimer(clock);
+    if (response.closed) return waits;
+    const begun = clock.monotonic();
+    const dryRun = query.has('dryRun');
+    if (longRunning) series.longRunningChanged(1);
+    const work = clock.virtual?.begin(workOf(request));
+    response.once('close', () => {
+      work?.[Symbol.dispose]();
+      const waitSeconds = waits.ms / 1000;
+      const seconds = (clock.monotonic() - begun) / 1000;
+      series.finished({ code: response.statusCode, seconds, waitSeconds, dryRun, longRunning });
+    });
+    return waits;
+  }
+
   /** @throws StatusError BadRequest for an invalid `timeout` parameter. */
-  #beginDeadline(request: AuditedRequest, query: URLSearchParams): void {
+  #beginDeadline(request: AuditedRequest, query: URLSearchParams, series: RequestSeries): void {
+    const onExpired = (): void => series.terminated(504);
     try {
-      beginDeadline(request.response, { path: request.info.path, query }, this.#options);
+      beginDeadline(request.response, { path: request.info.path, query, onExpired }, this.#options);
     } catch (error) {
       this.#options.auditor?.logRejected(request);
       throw error;
@@ -344,7 +375,7 @@ class RequestFilters {
 
   /** @throws StatusError Unauthorized. */
   async #authenticate(request: AuditedRequest): Promise<UserInfo> {
-    const { authenticator, auditor } = this.#options;
+    const { authenticator, auditor, metrics, clock } = this.#options;
     try {
       const caller = await authenticator.authenticate(request.raw);
       if (caller === undefined) throw newUnauthorized();
@@ -354,6 +385,8 @@ class RequestFilters {
       endHttp2Connection(request);
       auditor?.logRejected(request);
       throw error;
+    } finally {
+      metrics.clientCertificates.observe(request.raw.socket, clock);
     }
   }
 
@@ -376,7 +409,7 @@ class RequestFilters {
     const raw: HttpRequest = request.raw;
     const passed = this.#passed.get(raw);
     if (passed === undefined) throw newUnauthorized();
-    const { info, query, user, audit, release } = passed;
+    const { info, query, user, audit, release, series, waits } = passed;
     const { handleApi, handlePath, delegate, logger, clock } = this.#options;
     const response: HttpResponse = reply.raw;
     void reply.hijack();
@@ -390,7 +423,7 @@ class RequestFilters {
       if (delegate?.serves(info.path) === true) {
         // A proxied watch runs on the extension API server, so it holds no seat here.
         if (info.verb === 'watch') release();
-        await delegate.forward(info.path, { raw, response, user });
+        await delegate.forward(info.path, { raw, response, user, onUnavailable: () => series.terminated(503) });
       } else if (isApiPath(info.path)) {
         // Discovery has its own media types and falls back to JSON.
         const mediaType = info.isResourceRequest
@@ -417,6 +450,7 @@ class RequestFilters {
           releaseSeats: release,
           work,
           audit,
+          waits,
           warnings: new Warnings(response),
         };
         // A watch holds its seats until its initial events are sent. A client that reads none of them must not keep the seats.

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { posix } from 'node:path';
 import { parseJson, type Model } from '@naru/api';
 import { Agent, request, type Dispatcher } from 'undici';
-import { timeoutSignal, type VirtualTime } from '@naru/component';
+import { timeoutSignal, type RestClientMetrics, type VirtualTime } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { responseText } from './response-text.ts';
 import { originOf, ServiceResolver, type ServiceResolverOptions } from './service-resolver.ts';
@@ -45,6 +45,7 @@ interface Answer extends Pick<Dispatcher.ResponseData, 'statusCode' | 'body'> {
 interface WebhookClientOptions extends Omit<ServiceResolverOptions, 'store'> {
   readonly uuid: () => string;
   readonly now: () => number;
+  readonly metrics?: RestClientMetrics | undefined;
   readonly virtualTime?: VirtualTime | undefined;
 }
 
@@ -54,11 +55,13 @@ export class WebhookClient {
   readonly #routing: Omit<ServiceResolverOptions, 'store'>;
   readonly #now: () => number;
   readonly #virtualTime: VirtualTime | undefined;
+  readonly #metrics: RestClientMetrics | undefined;
   readonly #agents = new Map<string, Agent>();
   readonly #calls = new Set<AbortController>();
   #interruption: Error | undefined;
 
-  constructor({ uuid, now, virtualTime, ...routing }: WebhookClientOptions) {
+  constructor({ uuid, now, virtualTime, metrics, ...routing }: WebhookClientOptions) {
+    this.#metrics = metrics;
     this.#now = now;
     this.#virtualTime = virtualTime;
     this.newReviewUid = uuid;
@@ -75,8 +78,9 @@ export class WebhookClient {
     const target = this.#targetOf(config, store);
     const url = `https://${target.host}${target.path}${target.path.includes('?') ? '&' : '?'}timeout=${timeoutMs / 1000}s`;
     using _ = this.#virtualTime?.begin({ description: `webhook call to ${url}` });
-    let answer: Answer;
-    let text: string;
+    const [json, begunMs] = [JSON.stringify(body), this.#now()];
+    let answer: Answer | undefined;
+    let text: string | undefined;
     const call = new AbortController();
     this.#calls.add(call);
     using deadline = timeoutSignal(timeoutMs);
@@ -87,16 +91,19 @@ export class WebhookClient {
       const { signal } = call;
       // undici ignores the signal until it has a connection.
       const aborted = once(signal, 'abort').then(() => Promise.reject(signal.reason as Error));
-      answer = await Promise.race([
-        aborted,
-        this.#follow(new URL(url), { config, target, body: JSON.stringify(body), signal }),
-      ]);
+      answer = await Promise.race([aborted, this.#follow(new URL(url), { config, target, body: json, signal })]);
       text = await responseText(answer.body, RESPONSE_BYTES_MAX, 'the response is too large');
     } catch (error) {
       throw new Error(`Post ${JSON.stringify(url)}: ${reasonOf(error)}`, { cause: error });
     } finally {
       deadline.removeEventListener('abort', expire);
       this.#calls.delete(call);
+      const cost = {
+        seconds: Math.max(0, this.#now() - begunMs) / 1000,
+        requestBytes: Buffer.byteLength(json),
+        responseBytes: text === undefined ? undefined : Buffer.byteLength(text),
+      };
+      this.#metrics?.record({ host: target.host, method: 'POST', statusCode: answer?.statusCode, cost });
     }
     // Errors reach the API's clients, so they never quote another server that the webhook redirected to.
     const { statusCode, isForeign } = answer;

@@ -2,6 +2,8 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { isMainThread } from 'node:worker_threads';
 import { collectDefaultMetrics, Gauge, Registry, type Metric } from 'prom-client';
 import { TIMER_MS_MAX } from '../time/clock.ts';
+import { buildInfo } from '../version.ts';
+import { registerPlainValues } from './plain-metrics.ts';
 
 /** The event loop sampling interval. prom-client's default of 10 ms would wake an idle process 100 times a second. */
 const SAMPLE_MS = 100;
@@ -25,9 +27,9 @@ const delays: Readonly<Record<string, (histogram: Delays) => number>> = {
 let processRegistry: Registry | undefined;
 
 /**
- * Registers prom-client's default process metrics, except in a worker thread, whose process belongs to another program. Event loop
- * delay covers the time since the last scrape. Sampling starts at the first scrape, so a process that is never scraped is not woken
- * for it.
+ * Registers `kubernetes_build_info` and prom-client's default process metrics, except in a worker thread, whose process belongs to
+ * another program. Event loop delay covers the time since the last scrape. Sampling starts at the first scrape, so a process that is
+ * never scraped is not woken for it.
  */
 export function collectProcessMetrics(register: Registry): void {
   if (!isMainThread) return;
@@ -35,8 +37,16 @@ export function collectProcessMetrics(register: Registry): void {
   for (const metric of processRegistry.getMetricsAsArray()) register.registerMetric(metric as unknown as Metric);
 }
 
+function registerBuildInfo(registry: Registry): void {
+  const snakeCase = (name: string): string => name.replaceAll(/[A-Z]/gu, '_$&').toLowerCase();
+  const labels = Object.fromEntries(Object.entries(buildInfo()).map(([name, value]) => [snakeCase(name), value]));
+  const help = 'Always 1; the labels give the Kubernetes version that this build implements.';
+  registerPlainValues(registry, { name: 'kubernetes_build_info', type: 'gauge', help }, () => [[labels, 1]]);
+}
+
 function newProcessRegistry(): Registry {
   const register = new Registry();
+  registerBuildInfo(register);
   // The maximum precision value effectively disables prom-client's own event loop sampling.
   collectDefaultMetrics({ register, eventLoopMonitoringPrecision: TIMER_MS_MAX });
   const histogram = monitorEventLoopDelay({ resolution: SAMPLE_MS });

@@ -118,7 +118,8 @@ export async function callWebhook(
   let response: AdmissionResponse;
   try {
     const timeoutMs = (webhook.timeoutSeconds ?? DEFAULT_TIMEOUT_SECONDS) * 1000;
-    const answer = await client.post(webhook.clientConfig, review, { store, timeoutMs });
+    const call = client.post(webhook.clientConfig, review, { store, timeoutMs });
+    const answer = await (attributes.waits?.measure(call) ?? call);
     response = checkReview(answer, { uid, apiVersion, isV1: reviewVersion === 'v1' });
   } catch (error) {
     const why = messageOf(error);

@@ -17,11 +17,12 @@ interface RequestDeadlineOptions {
  */
 export function beginDeadline(
   response: HttpResponse,
-  request: { readonly path: string; readonly query: URLSearchParams },
+  request: { readonly path: string; readonly query: URLSearchParams; readonly onExpired: () => void },
   { requestTimeoutMs, clock, logger }: RequestDeadlineOptions,
 ): void {
-  const { path, query } = request;
+  const { path, query, onExpired } = request;
   const expire = (): void => {
+    if (!response.writableFinished) onExpired();
     if (response.headersSent) {
       if (!response.writableFinished) response.destroy();
       return;

@@ -1,8 +1,7 @@
 import {
-  gitVersion,
+  buildInfo,
   healthEndpoints,
   healthMetricsOf,
-  kubernetesRelease,
   runHealthChecks,
   type HealthCheck,
   type HealthEndpoint,
@@ -16,24 +15,6 @@ import { noSuchResource, verbNotAllowed } from './request-checks.ts';
 
 const ISSUER_PATH = '/.well-known/openid-configuration';
 const KEYS_PATH = '/openid/v1/jwks';
-
-/** The bundle's source commit, with `-dirty` if the working tree was modified. Undefined when running from source, '' without git. */
-declare const NARU_COMMIT: string | undefined;
-const [commit = '', dirty] = typeof NARU_COMMIT === 'string' ? NARU_COMMIT.split('-') : [];
-
-/** Builds the `/version` response, which reports the implemented Kubernetes version. */
-function versionDocument(): object {
-  return {
-    ...kubernetesRelease,
-    gitVersion,
-    gitCommit: commit,
-    gitTreeState: dirty ?? 'clean',
-    buildDate: '1970-01-01T00:00:00Z',
-    goVersion: '',
-    compiler: `node ${process.versions.node}`,
-    platform: `${process.platform}/${process.arch === 'x64' ? 'amd64' : process.arch}`,
-  };
-}
 
 interface NonResourceHandlerOptions {
   readonly documents: ApiDocuments;
@@ -115,7 +96,7 @@ export class NonResourceHandler {
       }
       case 'version':
         response.setHeader('content-type', 'application/json');
-        response.end(JSON.stringify(versionDocument()));
+        response.end(JSON.stringify(buildInfo()));
         return true;
       default:
         return false;
