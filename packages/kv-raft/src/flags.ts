@@ -166,6 +166,12 @@ export const flags = {
     default: [],
     description: 'Additional URLs that serve /metrics, /health, /livez and /readyz.',
   },
+  metrics: {
+    type: 'string',
+    default: 'basic',
+    values: ['basic', 'extensive'],
+    description: "With 'extensive', /metrics also has the latency of each gRPC method.",
+  },
   'cert-file': { type: 'string', description: 'TLS certificate file for the client URLs.' },
   'key-file': { type: 'string', description: 'Private key file for --cert-file.' },
   'client-cert-auth': {
@@ -259,7 +265,6 @@ export const unsupportedFlags: readonly string[] = [
   'max-concurrent-streams',
   'max-snapshots',
   'max-wals',
-  'metrics',
   'peer-auto-tls',
   'peer-cert-allowed-cn',
   'peer-cert-allowed-hostname',
@@ -399,6 +404,7 @@ export async function toOptions(values: Flags): Promise<KvRaftOptions> {
     electionTimeoutMs: values['election-timeout'],
     listenClient: parseUrls('listen-client-urls', values['listen-client-urls']),
     listenMetrics: parseUrls('listen-metrics-urls', values['listen-metrics-urls']),
+    extensiveMetrics: values.metrics === 'extensive',
     listenPeerUrls: values['listen-peer-urls'],
     advertisePeerUrls: values['initial-advertise-peer-urls'],
     tls: await readTls(''),

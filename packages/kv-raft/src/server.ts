@@ -30,6 +30,7 @@ export interface KvRaftOptions extends Omit<
   | 'acceptsStreams'
   | 'startConsensus'
   | 'transferLeadership'
+  | 'peerStats'
   | 'scratchPath'
   | 'keepsValuesOnDisk'
   | 'signedTokens'
@@ -83,6 +84,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
   for (const each of [tls, peerTls]) void each.follow(environment, stop.signal);
   const keepsValuesOnDisk = disk === undefined || disk.openReader !== undefined;
   let member: Member<CommandResult> | undefined;
+  let transport: HttpTransport | undefined;
   const server = await Server.start({
     ...options,
     tls,
@@ -93,6 +95,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
       ...corruptionCheck,
       peerHash: async ({ peerUrls }, revision) => await fetchHash(peerUrls, revision, peerTls),
     },
+    peerStats: () => transport?.peerStats ?? new Map(),
     async startConsensus(stateMachine, { onSync }) {
       member = await openMember({
         ...options.member,
@@ -101,7 +104,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
         logCacheBytes: keepsValuesOnDisk ? (options.logCacheBytes ?? KEPT_BYTES_MAX) : Infinity,
         discovery: new HttpDiscovery(peerPort),
         transport: (ids) =>
-          new HttpTransport({
+          (transport = new HttpTransport({
             ids,
             ...peerPort,
             advertiseUrls: options.advertisePeerUrls,
@@ -109,7 +112,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
             clock,
             random,
             logger,
-          }),
+          })),
         onSync,
         ports: { clock, random },
         logger,

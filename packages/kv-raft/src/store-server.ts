@@ -15,9 +15,11 @@ import { MemberRemovedError, type Consensus } from './consensus.ts';
 import { LazyGrpcServer } from './grpc/lazy-grpc-server.ts';
 import { VersionArchive } from './mvcc/version-archive.ts';
 import type { Version } from './mvcc/version.ts';
+import { registerPeerMetrics, type PeerStats } from './peer/peer-metrics.ts';
 import { ClientCredentials } from './server/client-credentials.ts';
 import { createGateway, createMetricsServer, type GatewayOptions, type MonitoringOptions } from './server/gateway.ts';
 import { startingHealth } from './server/health.ts';
+import { RpcMetrics } from './server/rpc-metrics.ts';
 import { Replica, Services, type ServicesOptions } from './server/services.ts';
 import type { CommandResult, KvStateMachine } from './state-machine/state-machine.ts';
 
@@ -31,6 +33,10 @@ export interface ListenAddress {
 export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly listenClient: readonly ListenAddress[];
   readonly listenMetrics: readonly ListenAddress[];
+  /** Whether to measure the latency of calls, as etcd's `--metrics=extensive`. Default: false. */
+  readonly extensiveMetrics?: boolean;
+  /** The traffic with each peer, for the metrics. */
+  readonly peerStats?: () => ReadonlyMap<bigint, PeerStats>;
   /** Whether `accept` may be called. Default: false. */
   readonly acceptsStreams?: boolean;
   /** For addresses with TLS. With a `ca`, clients need a certificate signed by it. */
@@ -119,6 +125,7 @@ export class Server implements Component {
   readonly #options: ServerOptions & ServicesOptions;
   readonly #consensus: Consensus<CommandResult>;
   readonly #services: Services;
+  readonly #rpcs: RpcMetrics;
   readonly #gateways: FastifyInstance[] = [];
   readonly #clientAddresses: ListenAddress[] = [];
   #streamGateway: FastifyInstance | undefined;
@@ -131,6 +138,9 @@ export class Server implements Component {
     this.#options = options;
     this.#consensus = consensus;
     this.#services = services;
+    const { registry } = services.metrics;
+    this.#rpcs = new RpcMetrics(registry, options.extensiveMetrics === true ? options.clock : undefined);
+    if (options.peerStats !== undefined) registerPeerMetrics(registry, options.peerStats);
   }
 
   /** Starts the member and resolves when it is listening. It may not know a leader yet. */
@@ -231,6 +241,7 @@ export class Server implements Component {
       ...services,
       leaderMonitor: streams.leaderMonitor,
       requestBytesMax,
+      rpcs: this.#rpcs,
       credentialsOf: options.credentialsOf,
       clock: this.#options.clock,
       logger: this.#options.logger,
@@ -258,6 +269,7 @@ export class Server implements Component {
       kv,
       lease,
       maintenance,
+      rpcs: this.#rpcs,
       credentialsOf: credentials.of,
       streams: { lease, watch, guard, leaderMonitor },
     };

@@ -1,7 +1,8 @@
 import type { Cancel, Clock, Logger } from '@naru/component';
 import { encodeHeaders, type Http2Stream, type StreamListener } from '@naru/component/http2';
-import { EtcdError, grpcCodes, isEtcdError } from '@naru/etcd';
+import { EtcdError, grpcCodes, isEtcdError, type GrpcCodeName } from '@naru/etcd';
 import type { Credentials } from '../server/auth-guard.ts';
+import type { EndRpc, RpcMetrics } from '../server/rpc-metrics.ts';
 import { FrameReader, messageHead } from './frame-reader.ts';
 
 const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
@@ -29,6 +30,7 @@ interface GrpcCallOptions {
   readonly logger: Logger;
   readonly path: string;
   readonly credentials: Credentials;
+  readonly rpcs: RpcMetrics;
   /** The server's open long-lived calls. */
   readonly streamingCalls: Set<GrpcCall>;
 }
@@ -50,7 +52,8 @@ export class GrpcCall implements StreamListener {
   /** Wakes the reader that is waiting for input. */
   #moreInput: (() => void) | undefined;
   #headersSent = false;
-  #finished = false;
+  #status: GrpcCodeName | undefined;
+  #endRpc: EndRpc | undefined;
   #cancelDeadline: Cancel | undefined;
   #onDrained: (() => void) | undefined;
   #resolveDrained: (() => void) | undefined;
@@ -79,7 +82,7 @@ export class GrpcCall implements StreamListener {
 
   /** False once either side has ended the call. Writes are then discarded. */
   get open(): boolean {
-    return !this.#finished && !this.#stream.isClosed;
+    return this.#status === undefined && !this.#stream.isClosed;
   }
 
   /** Response bytes that are queued for the client. */
@@ -108,6 +111,12 @@ export class GrpcCall implements StreamListener {
     if (this.open) await new Promise<void>((resolve) => this.onClosed(resolve));
   }
 
+  /** Counts the call in the metrics, once its method is known to exist. */
+  measure(): void {
+    this.#endRpc = this.#options.rpcs.start(this.#options.path);
+    if (!this.open) this.#endRpc(this.#status ?? 'Canceled');
+  }
+
   /** Enforces the client's `grpc-timeout` header. @throws EtcdError if the header is malformed */
   startDeadline(timeout: string | undefined): void {
     if (timeout === undefined) return;
@@ -121,6 +130,7 @@ export class GrpcCall implements StreamListener {
 
   data(chunk: Buffer): void {
     this.#untakenBytes += chunk.length;
+    this.#options.rpcs.bytes.received += chunk.length;
     try {
       if (this.#inputError === undefined) for (const message of this.#reader.push(chunk)) this.#messages.push(message);
     } catch (error) {
@@ -144,6 +154,7 @@ export class GrpcCall implements StreamListener {
     // The discarded tables of the connection's Map keep a closed stream alive until a major GC. The call need not stay with it.
     this.#stream.listener = noListener;
     this.streaming = false;
+    this.#endRpc?.('Canceled');
     this.#cancelDeadline?.();
     this.#wakeReader();
     this.#resolveDrained?.();
@@ -203,21 +214,24 @@ export class GrpcCall implements StreamListener {
 
   /** Sends one message, which is the concatenation of `parts`. */
   write(...parts: readonly Uint8Array[]): void {
-    if (!this.open) return;
-    this.begin();
-    this.#stream.write([messageHead(parts), ...parts]);
+    this.#send([messageHead(parts), ...parts]);
   }
 
   /** Sends a part of a message that the caller has framed. */
   writePart(part: Uint8Array): void {
+    this.#send([part]);
+  }
+
+  #send(parts: Uint8Array[]): void {
     if (!this.open) return;
     this.begin();
-    this.#stream.write([part]);
+    for (const { length } of parts) this.#options.rpcs.bytes.sent += length;
+    this.#stream.write(parts);
   }
 
   /** Ends the call with status OK. */
   finish(): void {
-    this.#finish('0', '');
+    this.#finish('OK', '');
   }
 
   /** Ends the call with an error status. An error other than EtcdError is logged, and the client sees only "internal error". */
@@ -228,12 +242,14 @@ export class GrpcCall implements StreamListener {
       this.#options.logger.error({ err: error, path: this.#options.path }, 'request failed');
       known = new EtcdError('unknown', { message: 'etcdserver: internal error' });
     }
-    this.#finish(String(grpcCodes[known.grpcCode]), known.message);
+    this.#finish(known.grpcCode, known.message);
   }
 
-  #finish(status: string, message: string): void {
+  #finish(code: GrpcCodeName, message: string): void {
     if (!this.open) return;
-    this.#finished = true;
+    this.#status = code;
+    this.#endRpc?.(code);
+    const status = String(grpcCodes[code]);
     this.#cancelDeadline?.();
     this.#wakeReader();
     if (this.#headersSent) this.#stream.end(status === '0' ? okBlock : encodeHeaders(trailers(status, message)));

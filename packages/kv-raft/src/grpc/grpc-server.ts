@@ -4,6 +4,7 @@ import { encodeHeaders, Http2Connection, type Http2Stream } from '@naru/componen
 import { EtcdError } from '@naru/etcd';
 import type { CredentialsOf } from '../server/auth-guard.ts';
 import type { LeaderMonitor } from '../server/leader-monitor.ts';
+import type { RpcMetrics } from '../server/rpc-metrics.ts';
 import { GrpcCall } from './grpc-call.ts';
 import { Messages } from './messages.ts';
 import { createMethods, type GrpcServices, type Method } from './methods.ts';
@@ -32,6 +33,7 @@ function headersOf({ fields }: Http2Stream): Readonly<Record<string, string>> {
 export interface GrpcServerOptions extends GrpcServices {
   readonly requestBytesMax: number;
   readonly leaderMonitor: LeaderMonitor;
+  readonly rpcs: RpcMetrics;
   readonly credentialsOf: CredentialsOf;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -95,7 +97,7 @@ export class GrpcServer implements AsyncDisposable {
   async #serve(stream: Http2Stream, socket: Socket): Promise<void> {
     const headers = headersOf(stream);
     const path = headers[':path'] ?? '';
-    const { requestBytesMax, clock, logger } = this.#options;
+    const { requestBytesMax, clock, logger, rpcs } = this.#options;
     if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith('application/grpc') !== true) {
       stream.sendHeaders(unsupportedMediaType, { endStream: true });
       return;
@@ -108,6 +110,7 @@ export class GrpcServer implements AsyncDisposable {
       logger,
       path,
       credentials,
+      rpcs,
       streamingCalls: this.#streamingCalls,
     });
     try {
@@ -116,6 +119,7 @@ export class GrpcServer implements AsyncDisposable {
       const method = (await this.#methods).get(path);
       if (method === undefined)
         throw new EtcdError('unknown', { message: `unknown method ${path}`, grpcCode: 'Unimplemented' });
+      call.measure();
       if (headers['hasleader'] === 'true') {
         const { leaderMonitor } = this.#options;
         if (!leaderMonitor.hasLeader) throw new EtcdError('noLeader');

@@ -7,6 +7,7 @@ import type { Message, MsgSnap } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
 import type { HashResponse } from './cluster-client.ts';
 import { writeFrame } from './message-codec.ts';
+import type { PeerStats } from './peer-metrics.ts';
 import { KEEPALIVE_TIMEOUT_MS, SNAPSHOT_PATH, SNAPSHOT_IDLE_TIMEOUT_MS } from './peer-protocol.ts';
 import { PeerServer } from './peer-server.ts';
 import { openRequest, PeerStream } from './peer-stream.ts';
@@ -56,13 +57,21 @@ export class HttpTransport implements Transport {
     return this.#ports;
   }
 
+  get peerStats(): ReadonlyMap<bigint, PeerStats> {
+    return new Map(Array.from(this.#streams, ([id, { stream }]) => [id, stream.stats]));
+  }
+
   async start(handlers: TransportHandlers): Promise<void> {
     this.#handlers = handlers;
     const { ids, listenUrls, clientCertAuth = false, hashKv, logger } = this.#options;
     const { isRemoved } = handlers;
     const onConnected = this.#connected.bind(this);
     const options = { ids, listenUrls, tls: this.#tls, clientCertAuth, logger, isRemoved, hashKv, onConnected };
-    this.#server = new PeerServer(options, handlers);
+    const onReceived = (id: bigint, bytes: number): void => {
+      const stats = this.#streams.get(id)?.stream.stats;
+      if (stats !== undefined) stats.receivedBytes += bytes;
+    };
+    this.#server = new PeerServer({ ...options, onReceived }, handlers);
     this.#ports = await this.#server.start();
   }
 
@@ -151,11 +160,11 @@ export class HttpTransport implements Transport {
     options: { readonly signal: AbortSignal },
   ): Promise<void> {
     const { ids, snapshotIdleTimeoutMs = SNAPSHOT_IDLE_TIMEOUT_MS } = this.#options;
-    const url = this.#streams.get(message.to)?.stream.url;
-    if (url === undefined) throw new Error('the member has no known peer URL');
+    const stream = this.#streams.get(message.to)?.stream;
+    if (stream?.url === undefined) throw new Error('the member has no known peer URL');
     const request = openRequest(
       { ids, peerId: message.to, tls: this.#tls, ownUrls: this.#ownUrls, lookup: this.#lookup },
-      url,
+      stream.url,
       SNAPSHOT_PATH,
     );
     request.setSocketKeepAlive(true, KEEPALIVE_TIMEOUT_MS);
@@ -169,7 +178,11 @@ export class HttpTransport implements Transport {
       response.resume();
       if (response.statusCode !== 204) throw new Error(`peer rejected the snapshot with HTTP ${response.statusCode}`);
       await sent;
+    } catch (error) {
+      stream.stats.sentFailures++;
+      throw error;
     } finally {
+      stream.stats.sentBytes += request.socket?.bytesWritten ?? 0;
       request.destroy();
     }
   }

@@ -31,6 +31,7 @@ interface PeerServerOptions extends PeerListenerOptions {
   readonly hashKv?: ((revision: number) => Promise<HashResponse>) | undefined;
   /** Called when a member opens a stream, with the peer URLs that it advertises. */
   readonly onConnected: (id: bigint, urls: readonly string[]) => void;
+  readonly onReceived: (id: bigint, bytes: number) => void;
 }
 
 /** Serves the peer port: Raft message streams, snapshots, and membership and hash queries. */
@@ -114,17 +115,19 @@ export class PeerServer implements AsyncDisposable {
     request.socket.setTimeout(IDLE_MS);
     onSilence(request, () => request.destroy());
     response.writeHead(200, { 'content-type': 'application/octet-stream' }).flushHeaders();
+    const id = BigInt(`0x${from}`);
     const urls = request.headers[PEER_URLS_HEADER];
-    if (typeof urls === 'string') this.#options.onConnected(BigInt(`0x${from}`), urls.split(','));
+    if (typeof urls === 'string') this.#options.onConnected(id, urls.split(','));
     const decoder = new FrameDecoder();
     const end = (): void => {
       if (this.#streams.get(from) === request) this.#streams.delete(from);
       response.destroy();
     };
     request.on('data', (chunk: Buffer) => {
+      this.#options.onReceived(id, chunk.length);
       try {
         const { messages, pings } = decoder.push(chunk);
-        if (pings > 0 && response.writableLength === 0) response.write('.');
+        if (pings > 0 && !response.writableNeedDrain) response.write('.'.repeat(pings));
         if (messages.length > 0) this.#handlers.messages(messages);
       } catch (error) {
         this.#options.logger.warn({ err: error, peer: from }, 'failed to process a peer message');
@@ -140,7 +143,9 @@ export class PeerServer implements AsyncDisposable {
     onSilence(request, () => request.destroy(new Error('timed out receiving the snapshot')));
     try {
       const { message, content } = await readSnapshotRequest(request);
+      const { socket } = request;
       await this.#handlers.snapshot(message, content);
+      this.#options.onReceived(message.from, socket.bytesRead);
       response.writeHead(204).end();
     } catch (error) {
       this.#options.logger.warn({ err: error }, 'failed to receive snapshot');

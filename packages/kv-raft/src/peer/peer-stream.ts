@@ -15,6 +15,7 @@ import { ByteWriter } from '../codec/bytes.ts';
 import type { Message } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
 import { estimateFrameBytes, writeFrame } from './message-codec.ts';
+import { PeerStats } from './peer-metrics.ts';
 import {
   CLUSTER_HEADER,
   FROM_HEADER,
@@ -30,6 +31,8 @@ import {
 const QUEUE_BYTES_MAX = 32 << 20;
 const BACKOFF = { baseMs: 20, maxMs: 1000, jitter: 0.2 };
 const CONNECT_TIMEOUT_MS = 2000;
+/** Older releases answer several pings with one byte, so the unanswered ones can accumulate. */
+const TIMED_PINGS_MAX = 16;
 
 interface PeerStreamOptions {
   readonly ids: WalMetadata;
@@ -75,6 +78,7 @@ export function openRequest(
 
 /** The outbound message stream to one peer. It reconnects with backoff whenever it breaks. */
 export class PeerStream {
+  readonly stats = new PeerStats();
   readonly #options: PeerStreamOptions;
   #request: ClientRequest | undefined;
   #isOpen = false;
@@ -83,6 +87,8 @@ export class PeerStream {
   #url: string | undefined;
   /** Counted in ticks, so that a stall of this process is not taken for silence. */
   #silentTicks = 0;
+  /** When the unanswered pings were sent, oldest first. */
+  #pingsMs: number[] = [];
   #openedAt: number | undefined;
   #cancelTimer: Cancel | undefined;
   #closed = false;
@@ -105,10 +111,15 @@ export class PeerStream {
   /** @returns whether the messages were queued; false if the stream is not open or its buffer is full */
   send(messages: readonly Message[]): boolean {
     const request = this.#request;
-    if (!this.#isOpen || request === undefined || request.writableLength > QUEUE_BYTES_MAX) return false;
+    if (!this.#isOpen || request === undefined || request.writableLength > QUEUE_BYTES_MAX) {
+      this.stats.sentFailures += messages.length;
+      return false;
+    }
     const writer = new ByteWriter(estimateFrameBytes(messages));
     for (const message of messages) writeFrame(writer, message);
-    request.write(writer.view());
+    const frames = writer.view();
+    this.stats.sentBytes += frames.length;
+    request.write(frames);
     return true;
   }
 
@@ -174,10 +185,13 @@ export class PeerStream {
       this.#isOpen = true;
       this.#failures = 0;
       this.#silentTicks = 0;
+      this.#pingsMs = [];
       this.#openedAt = clock.monotonic();
       logger.info({ peer: idText(peerId), url }, 'peer stream open');
-      response.on('data', () => {
+      response.on('data', (replies: Buffer) => {
         this.#silentTicks = 0;
+        for (const sentMs of this.#pingsMs.splice(0, replies.length))
+          this.stats.roundTrips.observe((clock.monotonic() - sentMs) / 1000);
       });
       response.on('end', () => end(new Error('stream closed by peer')));
       this.#keepAlive(request);
@@ -196,6 +210,7 @@ export class PeerStream {
         request.destroy(new Error('peer keepalive timed out'));
         return;
       }
+      if (this.#pingsMs.push(clock.monotonic()) > TIMED_PINGS_MAX) this.#pingsMs.shift();
       request.write(Buffer.alloc(4));
       this.#keepAlive(request);
     });

@@ -6,6 +6,7 @@ import type { TxnResult } from '../mvcc/operation.ts';
 import type { CredentialsOf } from './auth-guard.ts';
 import { encodeError, toEtcdError } from './gateway-errors.ts';
 import type { KvServer } from './kv-server.ts';
+import type { RpcMetrics } from './rpc-metrics.ts';
 
 /**
  * Results beyond this many bytes are encoded one at a time, as the client reads them. If it stalls until a result's value has been
@@ -15,16 +16,17 @@ const BUFFERED_BYTES_MAX = 256 * 1024;
 
 interface BatchRouteOptions {
   readonly kv: KvServer;
+  readonly rpcs: RpcMetrics;
   readonly credentialsOf: CredentialsOf;
   readonly logger: Logger;
 }
 
 /** Serves the batch call. Each transaction is checked, authorized and proposed as if it had arrived alone. */
-export function addBatchRoute(app: FastifyInstance, { kv, credentialsOf, logger }: BatchRouteOptions): void {
+export function addBatchRoute(app: FastifyInstance, { kv, rpcs, credentialsOf, logger }: BatchRouteOptions): void {
   const lineOf = (result: PromiseSettledResult<TxnResult>): string => {
     try {
       if (result.status === 'rejected') throw result.reason;
-      return `${etcd.encodeTxnResponse(kv.txnResponse(result.value, 'json'))}\n`;
+      return rpcs.sending(`${etcd.encodeTxnResponse(kv.txnResponse(result.value, 'json'))}\n`);
     } catch (error) {
       return `${encodeError(toEtcdError(error, logger, etcd.BATCH_PATH))}\n`;
     }
@@ -33,7 +35,17 @@ export function addBatchRoute(app: FastifyInstance, { kv, credentialsOf, logger 
     const credentials = credentialsOf(request);
     const txns = etcd.decodeBatchRequest(request.body);
     const results = await Promise.allSettled(
-      txns.map(async (each) => await kv.runTxn(etcd.decodeTxnRequest(each), credentials)),
+      txns.map(async (each) => {
+        const end = rpcs.start('/etcdserverpb.KV/Txn');
+        try {
+          const result = await kv.runTxn(etcd.decodeTxnRequest(each), credentials);
+          end('OK');
+          return result;
+        } catch (error) {
+          end(etcd.isEtcdError(error) ? error.grpcCode : 'Unknown');
+          throw error;
+        }
+      }),
     );
     const response = reply.hijack().raw;
     response.setHeader('content-type', 'application/x-ndjson');

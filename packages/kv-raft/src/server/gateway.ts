@@ -18,11 +18,13 @@ import type { AuthServer } from './auth-server.ts';
 import { addBatchRoute } from './batch-route.ts';
 import { clusterMethods, type ClusterServer } from './cluster-server.ts';
 import { encodeError, toEtcdError } from './gateway-errors.ts';
+import { endRpc, endRpcOnClose, startRpcs } from './gateway-metrics.ts';
 import type { HealthChecks } from './health.ts';
 import { addHealthRoutes } from './health-routes.ts';
 import type { KvServer } from './kv-server.ts';
 import type { LeaseServer } from './lease-server.ts';
 import type { MaintenanceServer } from './maintenance-server.ts';
+import type { RpcMetrics } from './rpc-metrics.ts';
 import { addStreams, type StreamHandlers } from './streams.ts';
 import { CLUSTER_VERSION, ETCD_VERSION } from './version.ts';
 
@@ -41,7 +43,8 @@ export interface GatewayOptions extends MonitoringOptions {
   readonly kv: KvServer;
   readonly lease: LeaseServer;
   readonly maintenance: MaintenanceServer;
-  readonly streams: Omit<StreamHandlers, 'connections' | 'credentialsOf'>;
+  readonly rpcs: RpcMetrics;
+  readonly streams: Omit<StreamHandlers, 'connections' | 'credentialsOf' | 'rpcs'>;
 }
 
 export interface MonitoringOptions {
@@ -112,11 +115,14 @@ function newSecureServer(
 export function createGateway(options: GatewayOptions): FastifyInstance {
   const streams = new WeakSet<Socket>();
   const app = newServer(options, streams);
+  const { guard, credentialsOf, rpcs } = options;
+  startRpcs(app, rpcs, [...authMethods(options.auth), ...clusterMethods(options.cluster)]);
   // Parse every content type as JSON, as etcd does. curl defaults to application/x-www-form-urlencoded.
   app.removeAllContentTypeParsers();
   // fastify caches the lookup only for a named type.
   for (const type of ['application/json', '*'])
     app.addContentTypeParser(type, { parseAs: 'string' }, (_request, body, done) => {
+      rpcs.bytes.received += Buffer.byteLength(body);
       try {
         // An empty body is the empty message.
         done(null, (body as string).trim() === '' ? {} : JSON.parse(body as string));
@@ -126,9 +132,9 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
     });
   app.setErrorHandler((error, request, reply) => {
     const known = toEtcdError(error, options.logger, request.url);
+    endRpc(request, known.grpcCode);
     sendJson(reply.code(known.httpStatus), encodeError(known));
   });
-  const { guard, credentialsOf } = options;
   app.addHook('onRoute', (route) => {
     if (!adminOnly.has(route.url)) return;
     route.preHandler = async (request) => await guard.checkAdmin(credentialsOf(request));
@@ -139,7 +145,7 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
   });
   addCalls(app, options);
   addBatchRoute(app, options);
-  addStreams(app, { ...options.streams, credentialsOf, connections: streams }, options.requestBytesMax);
+  addStreams(app, { ...options.streams, credentialsOf, rpcs, connections: streams }, options.requestBytesMax);
   addVersion(app);
   addMonitoring(app, options);
   return app;
@@ -148,7 +154,7 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
 type Call = (body: unknown, credentials: Credentials) => Promise<string> | string;
 
 function addCalls(app: FastifyInstance, options: GatewayOptions): void {
-  const { kv, lease, maintenance, credentialsOf } = options;
+  const { kv, lease, maintenance, credentialsOf, rpcs } = options;
   const grant: Call = async (body, credentials) =>
     etcd.encodeLeaseGrantResponse(await lease.grant(etcd.decodeLeaseGrantRequest(body), credentials));
   const revoke: Call = async (body, credentials) =>
@@ -196,6 +202,8 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
       // Bypass fastify: Node sends the headers and a string body in one write, whereas a Buffer body would take a second.
       reply.hijack();
       const bytes = Buffer.byteLength(text);
+      rpcs.bytes.sent += bytes;
+      endRpc(request, 'OK');
       reply.raw.writeHead(200, {
         'content-type': 'application/json',
         'content-length': bytes,
@@ -205,16 +213,17 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
       reply.raw.end(text, bytes === text.length ? 'latin1' : 'utf8');
     });
   app.post('/v3/maintenance/snapshot', async (_request, reply) => {
-    await reply.header('content-type', 'application/json').send(Readable.from(snapshotLines(maintenance)));
+    endRpcOnClose(reply);
+    await reply.header('content-type', 'application/json').send(Readable.from(snapshotLines(maintenance, rpcs)));
     return reply;
   });
 }
 
 /** Streams a backup as one JSON line per chunk. */
-async function* snapshotLines(maintenance: MaintenanceServer): AsyncGenerator<string> {
+async function* snapshotLines(maintenance: MaintenanceServer, rpcs: RpcMetrics): AsyncGenerator<string> {
   for await (const { blob, remainingBytes } of maintenance.snapshot()) {
     const remaining = remainingBytes === 0 ? '' : `"remaining_bytes":"${remainingBytes}",`;
-    yield `{"result":{${remaining}"blob":"${Buffer.from(blob).toString('base64')}"}}\n`;
+    yield rpcs.sending(`{"result":{${remaining}"blob":"${Buffer.from(blob).toString('base64')}"}}\n`);
   }
 }
 

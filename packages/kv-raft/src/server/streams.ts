@@ -4,15 +4,18 @@ import { messageOf } from '@naru/component';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { EtcdError, decodeLeaseRequest, encodeLeaseKeepAliveResponse, grpcCodes, isEtcdError } from '@naru/etcd';
 import type { AuthGuard, CredentialsOf } from './auth-guard.ts';
+import { endRpc, endRpcOnClose } from './gateway-metrics.ts';
 import { JsonSplitter } from './json-splitter.ts';
 import type { LeaderMonitor } from './leader-monitor.ts';
 import type { LeaseServer } from './lease-server.ts';
+import type { RpcMetrics } from './rpc-metrics.ts';
 import { jsonLines, WatchSession, type WatchSessionOptions } from './watch-session.ts';
 
 export interface StreamHandlers {
   readonly lease: LeaseServer;
   readonly watch: Omit<WatchSessionOptions, 'output' | 'encoding' | 'access'>;
   readonly guard: AuthGuard;
+  readonly rpcs: RpcMetrics;
   readonly credentialsOf: CredentialsOf;
   readonly leaderMonitor: LeaderMonitor;
   /** Collects the connections that carry a stream, which exempts them from the request timeout. */
@@ -27,9 +30,13 @@ type Receive = (message: unknown) => void | Promise<void>;
 
 /** Adds the bidirectional streaming routes, watch and lease keepalive. They read JSON objects and write JSON lines. */
 export function addStreams(app: FastifyInstance, handlers: StreamHandlers, requestBytesMax: number): void {
+  const { rpcs } = handlers;
+  const input = { bytesMax: requestBytesMax, rpcs };
   void app.register(async (scope) => {
     const open = new Set<ServerResponse>();
-    const noteOpen = ({ raw }: FastifyReply): void => {
+    const noteOpen = (reply: FastifyReply): void => {
+      const { raw } = reply;
+      endRpcOnClose(reply);
       open.add(raw);
       if (raw.socket !== null) handlers.connections.add(raw.socket);
       raw.once('close', () => open.delete(raw));
@@ -46,11 +53,12 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
       noteOpen(reply);
       const { raw } = reply;
       const needsLeader = request.headers[HAS_LEADER_HEADER] === 'true';
-      if (needsLeader && !handlers.leaderMonitor.hasLeader) return sendError(raw, new EtcdError('noLeader'));
+      if (needsLeader && !handlers.leaderMonitor.hasLeader) return sendError(reply, new EtcdError('noLeader'));
       const fail = (error: EtcdError): void => {
+        endRpc(request, error.grpcCode);
         // An error line cannot follow an unfinished line.
         if (session.isMidResponse) raw.destroy();
-        else sendError(raw, error);
+        else sendError(reply, error);
       };
       const session: WatchSession<string> = new WatchSession({
         ...handlers.watch,
@@ -61,7 +69,7 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
           get writableLength(): number {
             return raw.writableLength;
           },
-          write: (response) => void raw.write(response),
+          write: (response) => void raw.write(rpcs.sending(response)),
           fail,
         },
         encoding: jsonLines,
@@ -74,7 +82,7 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
         );
       raw.on('drain', () => session.drained());
       raw.once('close', () => session[Symbol.dispose]());
-      void receive(request, reply, requestBytesMax, (message) => session.receive(message), fail);
+      void receive(request, reply, input, (message) => session.receive(message), fail);
     });
     for (const path of ['/v3/lease/keepalive', '/v3/kv/lease/keepalive'])
       scope.post(path, (request, reply) => {
@@ -82,9 +90,9 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
         noteOpen(reply);
         const keepAlive: Receive = async (message) => {
           const response = await handlers.lease.keepAlive(decodeLeaseRequest(message).id);
-          reply.raw.write(`{"result":${encodeLeaseKeepAliveResponse(response)}}\n`);
+          reply.raw.write(rpcs.sending(`{"result":${encodeLeaseKeepAliveResponse(response)}}\n`));
         };
-        void receive(request, reply, requestBytesMax, keepAlive).then(() => reply.raw.end());
+        void receive(request, reply, input, keepAlive).then(() => reply.raw.end());
       });
   });
 }
@@ -93,17 +101,19 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
 async function receive(
   request: FastifyRequest,
   reply: FastifyReply,
-  bytesMax: number,
+  { bytesMax, rpcs }: { readonly bytesMax: number; readonly rpcs: RpcMetrics },
   handle: Receive,
-  fail = (error: EtcdError): void => sendError(reply.raw, error),
+  fail = (error: EtcdError): void => sendError(reply, error),
 ): Promise<void> {
   const { raw } = reply;
   raw.setHeader('content-type', 'application/json');
   raw.on('error', () => raw.destroy());
   const splitter = new JsonSplitter(bytesMax);
   try {
-    for await (const chunk of request.raw as AsyncIterable<Buffer>)
+    for await (const chunk of request.raw as AsyncIterable<Buffer>) {
+      rpcs.bytes.received += chunk.length;
       for (const text of splitter.push(chunk)) await handle(JSON.parse(text));
+    }
     if (!splitter.idle) throw new SyntaxError('unexpected EOF');
   } catch (error) {
     if (raw.destroyed) return;
@@ -113,7 +123,8 @@ async function receive(
 }
 
 /** Ends a stream with the error as its last line. */
-function sendError(raw: ServerResponse, error: EtcdError): void {
+function sendError({ request, raw }: FastifyReply, error: EtcdError): void {
+  endRpc(request, error.grpcCode);
   if (!raw.headersSent) raw.statusCode = error.httpStatus;
   raw.end(encodeStreamError(error));
 }

@@ -3,11 +3,13 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { Registry } from 'prom-client';
 import t from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually, freePort, SeededRandom, VirtualClock } from '@naru/testkit';
 import { emptyReport } from '../../src/peer/discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
+import { registerPeerMetrics } from '../../src/peer/peer-metrics.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
 
 const handlers = {
@@ -47,6 +49,13 @@ await t.test('sending a snapshot to an unresponsive peer times out, so that anot
     { message: 'timed out sending the snapshot' },
   );
   await eventually(() => received > 100_000);
+  transport.send([{ type: 'MsgTimeoutNow', from: 1n, to: 2n, term: 1 }]);
+  const registry = new Registry();
+  registerPeerMetrics(registry, () => transport.peerStats);
+  t.match(await registry.metrics(), /^etcd_network_peer_sent_failures_total\{To="2"\} 2$/mu);
+  t.match(await registry.metrics(), /^etcd_network_peer_sent_bytes_total\{To="2"\} 100\d{3}$/mu);
+  transport.setPeers([]);
+  t.notMatch(await registry.metrics(), /To=/u, "a removed member's series end");
   hung.closeAllConnections();
   hung.close();
 });
@@ -84,6 +93,11 @@ await t.test('a stream stays open when each ping coincides with a message in fli
     await eventually(() => losses > 0 || received >= second);
   }
   t.equal(losses, 0);
+  const sent = sender.peerStats.get(2n);
+  await eventually(() => sent?.roundTrips.count === 8);
+  const pingBytes = 8 * 4;
+  t.equal(receiver.peerStats.get(1n)?.receivedBytes, (sent?.sentBytes ?? 0) + pingBytes);
+  t.equal(sent?.sentFailures, 0);
   clock.stall(60_000);
   await clock.advance(0);
   await eventually(() => losses > 0 || received > 8);

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
 import t from '@naru/testkit/tap';
-import { grpcCodes } from '@naru/etcd';
+import { BATCH_PATH, grpcCodes } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
 import { FrameReader, messageHead } from '../../src/grpc/frame-reader.ts';
@@ -68,6 +68,66 @@ async function call(path: string, body: Uint8Array, headers: Record<string, stri
 
 const put = (key: string, value: Uint8Array): Buffer =>
   frame(messages.encode('PutRequest', { key: Buffer.from(key), value }));
+
+await t.test('gRPC and gateway calls are counted by status, and an abandoned watch is Canceled', async (t) => {
+  await using own = await startTestServer({ extensiveMetrics: true });
+  const send = async (path: string, body?: string): Promise<string> => await (await own.fetch(path, body)).text();
+  /** The samples above 0, as their label values and their value. */
+  const samples = async (name: string): Promise<string[]> =>
+    (await send('/metrics'))
+      .split('\n')
+      .filter((line) => line.startsWith(name) && !line.endsWith(' 0'))
+      .map((line) =>
+        line
+          .slice(name.length)
+          .replaceAll(/grpc_\w+=|etcdserverpb\.|[{}"]/gu, '')
+          .trim(),
+      )
+      .toSorted();
+  const session = connect(own.url);
+  t.teardown(() => session.destroy());
+  const [json, framed] = ['{"key":"YQ=="}', put('a', Buffer.alloc(9))];
+  const text = await send('/v3/kv/put', json);
+  const { body } = await answerOf(open(session, 'KV/Put').end(framed));
+  t.same(await samples('etcd_network_client_grpc_'), [
+    `received_bytes_total ${json.length + framed.length}`,
+    `sent_bytes_total ${text.length + body.length}`,
+  ]);
+  await send('/v3/kv/put', '{}');
+  await answerOf(open(session, 'KV/Put').end(put('', Buffer.alloc(0))));
+  await answerOf(open(session, 'KV/NoSuchMethod').end(framed));
+  await send(BATCH_PATH, '{"txns":[{},{},{"success":[{"request_put":{}}]}]}');
+  t.match(await send('/v3/no/such/method', '{'), /"code":3\}$/u, 'an error outside a call is still encoded');
+  await send('/v3/cluster/member/list', '{}');
+  await send('/v3/kv/lease/keepalive', '{"ID":1}');
+  const watch = open(session, 'Watch/Watch');
+  await once(watch, 'response');
+  const gatewayWatch = await own.fetch('/v3/watch', `{"create_request":${json}}`);
+  const started = [
+    'LeaseKeepAlive,Lease,bidi_stream 1',
+    'MemberList,Cluster,unary 1',
+    'Put,KV,unary 4',
+    'Txn,KV,unary 3',
+    'Watch,Watch,bidi_stream 2',
+  ];
+  t.same(await samples('grpc_server_started_total'), started);
+  const handled = [
+    'InvalidArgument,Put,KV,unary 2',
+    'InvalidArgument,Txn,KV,unary 1',
+    'OK,LeaseKeepAlive,Lease,bidi_stream 1',
+    'OK,MemberList,Cluster,unary 1',
+    'OK,Put,KV,unary 2',
+    'OK,Txn,KV,unary 2',
+  ];
+  t.same(await samples('grpc_server_handled_total'), handled);
+  watch.close(constants.NGHTTP2_CANCEL);
+  await gatewayWatch.body?.cancel();
+  await eventually(async () =>
+    (await samples('grpc_server_handled_total')).includes('Canceled,Watch,Watch,bidi_stream 2'),
+  );
+  t.same(await samples('grpc_server_handling_seconds_count'), started);
+  t.notMatch(await (await server.fetch('/metrics')).text(), /grpc_server_handling_seconds/u);
+});
 
 await t.test('a large revision reaches a watch without fragments as one message', async (t) => {
   await using own = await startTestServer();

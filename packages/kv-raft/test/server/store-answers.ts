@@ -117,10 +117,15 @@ async function watchAnswers(url: string): Promise<Exchange[]> {
 
 /** etcd's metrics of its Go process, its B+tree, its v2 API and proxy, and those that kv-raft has no count of. */
 const lacking =
-  /^(go_|process_|promhttp_|os_|grpc_|etcd_grpc_proxy_|etcd_debugging_store_|etcd_debugging_disk_|etcd_debugging_snap_|etcd_snap_|etcd_disk_(backend|defrag)_|etcd_network_|etcd_disk_wal_write_bytes_total|etcd_debugging_lease_ttl_total|etcd_debugging_mvcc_(db_compaction|index_compaction)_|etcd_debugging_mvcc_(events|pending_events)_total|etcd_debugging_mvcc_total_put_size_in_bytes|etcd_mvcc_(hash|hash_rev)_duration_seconds|etcd_mvcc_db_open_read_transactions|etcd_server_(client_requests_total|go_version|heartbeat_send_failures_total|learner_promote_successes|slow_apply_total|slow_read_indexes_total|snapshot_apply_in_progress_total))/u;
-const sinceEtcd35: StoreAnswers['metrics'] = {
+  /^(go_|process_|promhttp_|os_|grpc_|etcd_grpc_proxy_|etcd_debugging_store_|etcd_debugging_disk_|etcd_debugging_snap_|etcd_snap_|etcd_disk_(backend|defrag)_|etcd_network_(?!client_)|etcd_disk_wal_write_bytes_total|etcd_debugging_lease_ttl_total|etcd_debugging_mvcc_(db_compaction|index_compaction)_|etcd_debugging_mvcc_(events|pending_events)_total|etcd_debugging_mvcc_total_put_size_in_bytes|etcd_mvcc_(hash|hash_rev)_duration_seconds|etcd_mvcc_db_open_read_transactions|etcd_server_(client_requests_total|go_version|heartbeat_send_failures_total|learner_promote_successes|slow_apply_total|slow_read_indexes_total|snapshot_apply_in_progress_total))/u;
+/** Metrics that the recording lacks, because they need etcd 3.5 or a peer. */
+const unrecorded: StoreAnswers['metrics'] = {
   etcd_server_healthcheck: 'gauge',
   etcd_server_healthchecks_total: 'counter',
+  etcd_network_peer_sent_bytes_total: 'counter',
+  etcd_network_peer_received_bytes_total: 'counter',
+  etcd_network_peer_sent_failures_total: 'counter',
+  etcd_network_peer_round_trip_time_seconds: 'histogram',
 };
 
 async function metricTypes(url: string): Promise<StoreAnswers['metrics']> {
@@ -160,7 +165,7 @@ export async function compareWithEtcd(t: Test, etcd: StoreAnswers): Promise<void
     });
   await t.test('metrics have the same names and types as on etcd', async (t) => {
     for (const [name, type] of Object.entries(ours.metrics))
-      if (name.startsWith('etcd_')) t.equal(type, etcd.metrics[name] ?? sinceEtcd35[name], name);
+      if (name.startsWith('etcd_')) t.equal(type, etcd.metrics[name] ?? unrecorded[name], name);
     const missing = Object.keys(etcd.metrics).filter((name) => !(name in ours.metrics) && !lacking.test(name));
     t.same(missing, [], 'no other metric is missing');
   });
