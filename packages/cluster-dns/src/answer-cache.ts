@@ -1,3 +1,5 @@
+import type { QueryLabels } from './metrics.ts';
+
 const RESPONSES_MAX = 10_000;
 /** Size limit of a query plus its response; larger ones are not cached. */
 const ENTRY_BYTES_MAX = 1024;
@@ -6,8 +8,7 @@ const ORDERS_MAX = 64;
 const ID_BYTES = 2;
 
 interface QueryFacts {
-  /** The record type of the query. */
-  readonly type: number;
+  readonly labels: QueryLabels;
   /** The number of orders in which the records rotate; 1 if they do not. */
   readonly orders: number;
 }
@@ -38,15 +39,15 @@ export class AnswerCache {
     if (entry === undefined || response === undefined) return undefined;
     const answer = Buffer.from(response, 'latin1');
     answer.writeUInt16BE(query.readUInt16BE(0));
-    return { type: entry.type, orders: entry.orders, answer };
+    return { labels: entry.labels, orders: entry.orders, answer };
   }
 
   /** Stores the response that `get` has just missed. */
-  set(query: Buffer, rotation: number, { type, orders, answer }: QueryFacts & { readonly answer: Buffer }): void {
+  set(query: Buffer, rotation: number, { labels, orders, answer }: QueryFacts & { readonly answer: Buffer }): void {
     if (query.length + answer.length > ENTRY_BYTES_MAX || orders > ORDERS_MAX) return;
     if (this.#responses >= RESPONSES_MAX) this.#clear();
     const key = keyOf(query);
-    const entry: Entry = this.#entries.get(key) ?? { type, orders, responses: [] };
+    const entry: Entry = this.#entries.get(key) ?? { labels, orders, responses: [] };
     entry.responses[rotation % orders] = answer.toString('latin1');
     this.#entries.set(key, entry);
     this.#responses++;

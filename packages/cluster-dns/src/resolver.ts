@@ -6,7 +6,7 @@ import { failure, readAnswer, TCP_BYTES, udpBytesMax, writeAnswer, type Answer }
 import { readQuery, writeQuery, type Query } from './message/query.ts';
 import { CLASS_IN, nameKey, rcodes, type Name, type ResourceRecord } from './message/resource-record.ts';
 import { fitted, isDenial, isTruncated } from './message/upstream-response.ts';
-import type { DnsMetrics } from './metrics.ts';
+import type { DnsMetrics, QueryLabels } from './metrics.ts';
 import { dependsOnCluster, lookUp, soaRecord, type ClusterView, type ZoneOptions } from './plan/cluster-names.ts';
 import { DEFAULT_CACHE_TTL_SECONDS, UpstreamCache } from './upstream-cache.ts';
 
@@ -49,14 +49,15 @@ export class Resolver {
       clock: options.clock,
       ttlMax: options.cacheTtl ?? DEFAULT_CACHE_TTL_SECONDS,
     });
+    options.metrics.reportCacheEntries(() => this.#forwarded.counts());
   }
 
   /** Calls `reply` with the response. Messages that are not queries get no reply, and a query that fails gets SERVFAIL. */
   resolve(message: Buffer, protocol: Protocol, reply: (answer: Buffer) => void): void {
     const { clock, metrics } = this.#options;
     const startMs = clock.monotonic();
-    const send = (answer: Buffer): void => {
-      metrics.response(answer.readUInt16BE(2) & 0xf, clock.monotonic() - startMs);
+    const send = (labels: QueryLabels, answer: Buffer): void => {
+      metrics.answered(labels, { protocol, message, answer, ms: clock.monotonic() - startMs });
       reply(answer);
     };
     const known = protocol === 'udp' ? this.#datagrams.get(message, this.#rotation) : undefined;
@@ -65,16 +66,16 @@ export class Resolver {
       return;
     }
     if (known.orders > 1) this.#rotation++;
-    metrics.request(protocol, known.type);
-    send(known.answer);
+    send(known.labels, known.answer);
   }
 
-  #resolveUncached(message: Buffer, protocol: Protocol, send: (answer: Buffer) => void): void {
-    const { metrics, logger } = this.#options;
+  #resolveUncached(message: Buffer, protocol: Protocol, send: (labels: QueryLabels, answer: Buffer) => void): void {
+    const { logger } = this.#options;
     const rotation = this.#rotation;
     const query = readQuery(message);
     if (query === undefined) return;
-    metrics.request(protocol, query.type);
+    const zone = `${this.#stubDomainOf(query.name) ?? ''}.`;
+    const labels = { zone, type: query.type, dnssecOk: query.edns?.dnssecOk === true };
     const failed = (error: unknown): Buffer => {
       logger.error({ err: error, name: query.name.join('.') }, 'failed to answer a query');
       return this.#write(query, protocol, failure(rcodes.servFail));
@@ -86,16 +87,16 @@ export class Resolver {
         void answer
           .then((late) => this.#write(query, protocol, late))
           .catch(failed)
-          .then(send);
+          .then((late) => send(labels, late));
         return;
       }
       written = this.#write(query, protocol, answer);
       if (protocol === 'udp' && answer.authoritative)
-        this.#datagrams.set(message, rotation, { type: query.type, orders: answer.orders ?? 1, answer: written });
+        this.#datagrams.set(message, rotation, { labels, orders: answer.orders ?? 1, answer: written });
     } catch (error) {
       written = failed(error);
     }
-    send(written);
+    send(labels, written);
   }
 
   #write(query: Query, protocol: Protocol, answer: Answer | Buffer): Buffer {
@@ -147,14 +148,20 @@ export class Resolver {
     }
   }
 
-  /** The forwarder of the longest matching stub domain, or else the default forwarder. */
-  #forwarderOf(name: Name): Upstream | undefined {
-    const { stubDomains, forwarder } = this.#options;
+  /** The longest stub domain that contains the name. */
+  #stubDomainOf(name: Name): string | undefined {
+    const { stubDomains } = this.#options;
+    if (stubDomains === undefined || stubDomains.size === 0) return undefined;
     for (let i = 0; i < name.length; i++) {
-      const found = stubDomains?.get(nameKey(name.slice(i)));
-      if (found !== undefined) return found;
+      const domain = nameKey(name.slice(i));
+      if (stubDomains.has(domain)) return domain;
     }
-    return forwarder;
+    return undefined;
+  }
+
+  #forwarderOf(name: Name): Upstream | undefined {
+    const domain = this.#stubDomainOf(name);
+    return domain === undefined ? this.#options.forwarder : this.#options.stubDomains?.get(domain);
   }
 
   async #forward(query: Query, protocol: Protocol, forwarder: Upstream): Promise<Answer | Buffer> {

@@ -1,12 +1,14 @@
 import type { Clock } from '@naru/component';
 import { questionKey, type Query } from './message/query.ts';
 import {
+  isDenial,
   lifetimeOf,
   reusable,
   writeReused,
   type ReusableResponse,
   type UpstreamResponse,
 } from './message/upstream-response.ts';
+import type { CacheCounts } from './metrics.ts';
 
 /** As in CoreDNS. Beyond it, the least recently used response is evicted. */
 export const RESPONSES_MAX = 10_000;
@@ -17,6 +19,7 @@ export const DEFAULT_CACHE_TTL_SECONDS = 30;
 
 interface Entry {
   readonly response: ReusableResponse;
+  readonly type: keyof CacheCounts;
   readonly expiresMs: number;
   uses: number;
 }
@@ -35,6 +38,13 @@ export class UpstreamCache {
   constructor({ clock, ttlMax }: { readonly clock: Clock; readonly ttlMax: number }) {
     this.#clock = clock;
     this.#ttlMax = ttlMax;
+  }
+
+  /** The number of entries. An expired one stays until it is looked up or evicted. */
+  counts(): CacheCounts {
+    const counts = { success: 0, denial: 0 };
+    for (const { type } of this.#entries.values()) counts[type]++;
+    return counts;
   }
 
   /** The cached response, whose TTLs are the time that it has left. */
@@ -57,7 +67,8 @@ export class UpstreamCache {
     const key = keyOf(query);
     const response = reusable(received, query);
     this.#entries.delete(key);
-    this.#entries.set(key, { response, expiresMs: this.#clock.monotonic() + ttl * 1000, uses: 0 });
+    const type = isDenial(received.message) ? 'denial' : 'success';
+    this.#entries.set(key, { response, type, expiresMs: this.#clock.monotonic() + ttl * 1000, uses: 0 });
     if (this.#entries.size > RESPONSES_MAX) this.#entries.delete(this.#entries.keys().next().value ?? '');
     return writeReused(response, query, { ttl, rotation: 0 });
   }

@@ -105,18 +105,22 @@ await t.test('each order of the addresses is computed once, and every query is c
   t.equal(lookups, 0);
   server.ask(newQuery('web.default.svc.cluster.local', 'NAPTR'));
   t.same(await server.counts(), [
-    'coredns_dns_requests_total{proto="udp",type="A"} 6',
-    'coredns_dns_requests_total{proto="udp",type="other"} 1',
-    'coredns_dns_responses_total{rcode="NOERROR"} 6',
-    'coredns_dns_responses_total{rcode="NXDOMAIN"} 1',
-    'coredns_dns_request_duration_seconds_count 7',
+    'coredns_dns_requests_total{zone=".",proto="udp",type="A"} 6',
+    'coredns_dns_requests_total{zone=".",proto="udp",type="other"} 1',
+    'coredns_dns_do_requests_total{zone="."} 0',
+    'coredns_dns_responses_total{zone=".",rcode="NOERROR"} 6',
+    'coredns_dns_responses_total{zone=".",rcode="NXDOMAIN"} 1',
+    'coredns_dns_request_duration_seconds_count{zone="."} 7',
+    'coredns_dns_request_size_bytes_count{zone=".",proto="udp"} 7',
+    'coredns_dns_response_size_bytes_count{zone=".",proto="udp"} 7',
   ]);
 });
 
 await t.test('the cache is cleared at 10,000 responses, and skips large ones', (t) => {
   const cache = new AnswerCache({ changes: 0 });
+  const labels = { zone: '.', type: 1, dnssecOk: false };
   const put = (query: string, bytes = 12): void =>
-    cache.set(Buffer.from(`id${query}`), 0, { type: 1, orders: 1, answer: Buffer.alloc(bytes) });
+    cache.set(Buffer.from(`id${query}`), 0, { labels, orders: 1, answer: Buffer.alloc(bytes) });
   const has = (query: string): boolean => cache.get(Buffer.from(`id${query}`), 0) !== undefined;
   put('large', 1024);
   for (let i = 0; i < 10_000; i++) put(`${i}`);

@@ -58,6 +58,7 @@ function newResolver(
   const resolver = new Resolver({
     view: { ...newView([newService('far', { type: 'ExternalName', externalName: name })]), hasSynced, changes: 0 },
     zone: { domain: ['cluster', 'local'], ttl: 5 },
+    stubDomains: new Map([['corp.test', forwarder]]),
     forwarder,
     cacheTtl,
     metrics: new DnsMetrics(registry),
@@ -151,7 +152,22 @@ await t.test('the cache ignores the case of a name, but not the type, EDNS, DO, 
     answers: [{ data: '192.0.2.1' }],
   });
   t.equal(upstream.queries, queries.length);
-  t.match(await registry.metrics(), containing(`coredns_cache_hits_total{type="success"} ${queries.length + 1}\n`));
+  const metrics = await registry.metrics();
+  for (const line of [
+    `cache_hits_total{type="success"} ${queries.length + 1}`,
+    `cache_misses_total ${queries.length}`,
+    `cache_entries{type="success"} ${queries.length}`,
+    'cache_entries{type="denial"} 0',
+    'dns_do_requests_total{zone="."} 2',
+    `dns_request_size_bytes_sum{zone=".",proto="udp"} ${2 * Buffer.concat(queries).length}`,
+    `dns_response_size_bytes_sum{zone=".",proto="tcp"} ${response.length}`,
+  ])
+    t.match(metrics, containing(`coredns_${line}\n`));
+  await ask(newQuery('db.Corp.test'));
+  t.match(
+    await registry.metrics(),
+    containing('coredns_dns_requests_total{zone="corp.test.",proto="udp",type="A"} 1\n'),
+  );
 });
 
 await t.test("a cached response has no other client's cookie, rotates its addresses and fits the client", async (t) => {
