@@ -1,4 +1,4 @@
-import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
+import { Counter, Gauge, Histogram, linearBuckets, type Registry } from 'prom-client';
 
 const buckets = Array.from({ length: 15 }, (_, i) => 0.001 * 2 ** i);
 
@@ -42,7 +42,7 @@ export class ProxyMetrics {
     this.networkProgrammingDuration = new Histogram({
       name: 'kubeproxy_network_programming_duration_seconds',
       help: 'Time from a pod or Service change until this node applied it, in seconds.',
-      buckets: [0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10, 30, 60, 120, 300],
+      buckets: [0.25, 0.5, ...linearBuckets(1, 1, 59), ...linearBuckets(60, 5, 12), ...linearBuckets(120, 30, 7)],
       registers,
     });
   }

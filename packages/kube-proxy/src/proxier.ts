@@ -128,11 +128,18 @@ export class Proxier {
     this.#services.addHandlers({ added: serviceChanged, updated: serviceChanged, deleted: serviceChanged });
     const sliceChanged = (slice: EndpointSlice): void => {
       metrics.endpointChanges.inc();
-      const triggeredMs = parseTime(slice.metadata.annotations?.[wellKnownAnnotations.lastChangeTriggerTime]);
-      if (this.hasSynced && !Number.isNaN(triggeredMs)) this.#triggeredMs.push(triggeredMs);
       this.#mark(serviceKeyOf(slice));
     };
-    this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged, deleted: sliceChanged });
+    const triggerOf = (slice?: EndpointSlice): number =>
+      parseTime(slice?.metadata.annotations?.[wellKnownAnnotations.lastChangeTriggerTime]);
+    // The trigger time of a deleted slice, or an unchanged one, belongs to an earlier change.
+    const sliceWritten = (slice: EndpointSlice, old?: EndpointSlice): void => {
+      const triggeredMs = triggerOf(slice);
+      if (this.hasSynced && !Number.isNaN(triggeredMs) && triggeredMs !== triggerOf(old))
+        this.#triggeredMs.push(triggeredMs);
+      sliceChanged(slice);
+    };
+    this.#slices.addHandlers({ added: (slice) => sliceWritten(slice), updated: sliceWritten, deleted: sliceChanged });
     const nodeChanged = (node: Node, old?: Node): void => {
       if (old !== undefined && nodeFingerprint(node) === nodeFingerprint(old)) return;
       for (const service of this.#services.list()) this.#mark(keyOf(service));

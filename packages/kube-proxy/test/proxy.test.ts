@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer as createHttpServer, get } from 'node:http';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { endpointSlices, events, nodes, services } from '@naru/api';
+import { endpointSlices, events, nodes, services, wellKnownAnnotations } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger, systemClock, type Clock, type Component } from '@naru/component';
 import { eventually, FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
@@ -107,6 +107,28 @@ async function ask(host: string, port: number, text = '', localAddress?: string)
 }
 
 const nameOf = (answer: string): string => answer.split('\n')[0] ?? '';
+
+await t.test('the network programming latency counts each trigger time once', async (t) => {
+  await using cluster = new Cluster();
+  const healthz = { host: '127.0.0.1', port: await freePort() };
+  const options = { api: cluster.server.access, nodeName: 'node-1', nodeIP: undefined, healthz };
+  cluster.stack.use(await start({ ...options, nodePortAddresses: { kind: 'primary' } }, testEnvironment()));
+  await settle();
+  const slice = newSlice([{ address: '127.0.0.1' }]);
+  const annotations = { [wellKnownAnnotations.lastChangeTriggerTime]: '2020-01-01T00:00:00Z' };
+  const scope = { namespace: 'default' };
+  const created = await cluster.client.create(
+    endpointSlices,
+    { ...slice, metadata: { ...slice.metadata, annotations } },
+    scope,
+  );
+  await cluster.client.update(endpointSlices, { ...created, endpoints: [] });
+  await cluster.client.delete(endpointSlices, created.metadata.name, scope);
+  await settle();
+  const metrics = await (await fetch(`http://127.0.0.1:${healthz.port}/metrics`)).text();
+  t.match(metrics, /^kubeproxy_sync_proxy_rules_endpoint_changes_total 3$/mu);
+  t.match(metrics, /^kubeproxy_network_programming_duration_seconds_count 1$/mu);
+});
 
 await t.test('a ClusterIP accepts connections only while it has endpoints', async (t) => {
   await using cluster = new Cluster();

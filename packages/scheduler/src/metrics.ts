@@ -1,4 +1,4 @@
-import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
+import { Counter, exponentialBuckets, Gauge, Histogram, type Registry } from 'prom-client';
 
 type QueueCounts = Readonly<Record<'active' | 'backoff' | 'unschedulable' | 'gated', number>>;
 
@@ -50,7 +50,7 @@ export class SchedulerMetrics {
       name: 'scheduler_pod_scheduling_sli_duration_seconds',
       help: 'End-to-end scheduling latency in seconds, from first queuing a pod to binding it.',
       labelNames: ['attempts'],
-      buckets: [0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28, 2.56, 5.12, 10.24, 20.48, 40.96, 81.92, 163.84, 327.68],
+      buckets: exponentialBuckets(0.01, 2, 20),
       registers,
     });
     this.podAttempts = new Histogram({

@@ -297,7 +297,7 @@ export class Scheduler implements AsyncDisposable {
     }
     this.#observe('scheduled', framework, startMs);
     metrics.podAttempts.observe(queued.attempts);
-    const attempts = queued.attempts >= 16 ? '16+' : String(queued.attempts);
+    const attempts = queued.attempts >= 15 ? '15+' : String(queued.attempts);
     metrics.sliDuration.observe({ attempts }, (clock.monotonic() - queued.firstSeenMs) / 1000);
     logger.info({ pod: queued.key, node: nodeName }, 'pod bound');
     const message = `Successfully assigned ${queued.key} to ${nodeName}`;
