@@ -190,6 +190,7 @@ export class KubeApiserver implements Component {
       uuid,
       now: () => realTime(clock).now(),
       virtualTime: clock.virtual,
+      metrics: this.#metrics.webhookCalls,
     });
     const { authorizer, admission, follow } = createAccessControl(options, this.#webhooks);
     this.#flowControl = new FlowControl({
