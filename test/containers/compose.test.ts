@@ -81,6 +81,28 @@ await t.test('the host reaches Ingresses, NodePorts, metrics and pods, as with `
   );
 });
 
+await t.test('the service naru lists the control plane for Prometheus, and forwards scrapes', async (t) => {
+  const token = (await type('kubectl create token default')).trim();
+  await type(
+    'kubectl create clusterrolebinding scraper --clusterrole=system:monitoring --serviceaccount=default:default',
+  );
+  const curl = `docker compose exec -T node-1 curl -sSf --cacert /naru/.naru/pki/ca.crt --oauth2-bearer ${token} https://naru:6471`;
+  const targets = await eventually(async () => await type(`${curl}/targets`), patiently);
+  const names = [
+    'kv-1',
+    'kv-2',
+    'kv-3',
+    'controller-manager',
+    'scheduler',
+    'metrics-server',
+    'cluster-dns',
+    'ingress',
+    'kube-proxy',
+  ];
+  t.strictSame([...(targets.match(/(?<=\/metrics\/)[^"]+/gu) ?? [])], names);
+  for (const name of names) t.match(await type(`${curl}/metrics/${name}`), /^process_start_time_seconds /mu, name);
+});
+
 await t.test('a pod gets a DRA device', async (t) => {
   await type('docker compose exec --detach node-1 node /checkout/test/containers/dra-driver.ts /naru/.naru/node');
   await project.loadBusybox();
@@ -94,6 +116,8 @@ await t.test('pods resolve the host, and naru image reaches both nodes', async (
     await type('kubectl exec gpu --container=main -- nslookup -type=a host.naru.internal'),
     /internal\nAddress: /u,
   );
+  for (const host of ['naru', 'node-2'])
+    t.match(await type(`kubectl exec gpu --container=main -- nslookup -type=a ${host}.`), /Name:.*\nAddress: /u, host);
   await type('kubectl delete pod gpu');
   t.match(await project.naru('image', 'list'), /busybox:1 .* loaded +node-1,node-2$/mu);
   t.match(await project.naru('image', 'remove', 'naru.test/busybox:1'), /^node-1: removed .*\nnode-2: removed /u);

@@ -1,13 +1,15 @@
 /** The Compose service `naru`, which forwards the published ports and reports the cluster's state. */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { cachedLookup } from '@naru/component';
+import { cachedLookup, createLogger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { TcpBalancer } from '../../base/tcp-balancer.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { removeDisabledAddons } from '../../daemon/addons/remove-addons.ts';
 import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../../daemon/dashboard/host-dashboard.ts';
 import { followCluster } from '../../daemon/follow-cluster.ts';
+import { monitoredControlPlane } from '../../daemon/monitoring/monitored-machine.ts';
+import { MonitoringServer } from '../../daemon/monitoring/monitoring-server.ts';
 import { networkPluginNotice } from '../../daemon/start-banner.ts';
 import { isDisabled } from '../../spec/addons.ts';
 import { nodeNames, publishedNodePorts } from '../../spec/compose-cluster.ts';
@@ -109,6 +111,10 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
   const needed = [files.adminPem, files.dashboardKubeconfig].map((each) => join(topology.pki, each));
   if (!(await waitForFiles(needed, context))) return 0;
   await using probe = await HealthProbe.open(topology);
+  await using _monitoring = await MonitoringServer.start({
+    machine: { ...monitoredControlPlane(topology), backupIntervalMs: 0 },
+    logger: createLogger({ name: 'naru', level: 'warn' }),
+  });
   const { members } = topology;
   await using keeper = new StoreKeeper({
     members,

@@ -29,8 +29,8 @@ import { PROCESS_PATH, targetGroups } from './targets.ts';
 
 interface MonitoringOptions {
   readonly machine: MonitoredMachine;
-  /** The supervised processes. A process of `machine` that is missing here has been removed. */
-  readonly statuses: () => readonly ProcessStatus[];
+  /** The supervised processes. A process of `machine` that is missing here has been removed. Compose has no supervisor. */
+  readonly statuses?: () => readonly ProcessStatus[];
   /** The report that a control-plane machine serves to its peers. */
   readonly report?: (() => object) | undefined;
   readonly logger: Logger;
@@ -151,12 +151,15 @@ export class MonitoringServer implements AsyncDisposable {
     const [path = ''] = (request.url ?? '').split('?', 1);
     const report = path === REPORT_PATH ? this.#options.report?.() : undefined;
     if (report !== undefined) return send(response, 200, 'application/json', `${JSON.stringify(report)}\n`);
-    const statuses = this.#options.statuses();
+    const statuses = this.#options.statuses?.();
     if (path === '/metrics') {
-      const registry = await this.#metrics.collect(statuses, (request.socket as TLSSocket).getPeerX509Certificate());
+      const registry = await this.#metrics.collect(
+        statuses ?? [],
+        (request.socket as TLSSocket).getPeerX509Certificate(),
+      );
       return send(response, 200, registry.contentType, await registry.metrics());
     }
-    const names = new Set(statuses.map(({ name }) => name));
+    const names = new Set((statuses ?? this.#options.machine.processes).map(({ name }) => name));
     const processes = this.#options.machine.processes.filter(({ name }) => names.has(name));
     if (path === '/targets') {
       // Only the client knows its address of this machine, which may be a forwarded port.
