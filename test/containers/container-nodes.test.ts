@@ -5,6 +5,7 @@ import { eventually, type ProcessCluster } from '@naru/testkit';
 import { copyAndMove } from '../e2e/moved-data-dir.ts';
 import { BUSYBOX_IMAGE } from './busybox-image.ts';
 import { startContainerCluster } from './container-cluster.ts';
+import { testApiEndpoints } from './subjects/api-endpoints.ts';
 import { testAutoscaling } from './subjects/autoscaling.ts';
 import { testDevices } from './subjects/devices.ts';
 import { testImages } from './subjects/images.ts';
@@ -26,9 +27,10 @@ const subjects: Readonly<Record<string, (t: Test, cluster: ProcessCluster) => Pr
   ingress: testIngress,
   NetworkPolicies: testNetworkPolicies,
   autoscaling: testAutoscaling,
+  'the kubernetes Service': testApiEndpoints,
 };
 
-const cluster = await startContainerCluster(t);
+const cluster = await startContainerCluster(t, { flags: ['--apiservers=2'] });
 
 async function emptyDefaultNamespace(): Promise<void> {
   const owners = 'hpa,deployments,replicasets,statefulsets,jobs';

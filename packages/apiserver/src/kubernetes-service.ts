@@ -1,6 +1,7 @@
 /**
  * Maintains the `kubernetes` Service in `default`, whose Endpoints and EndpointSlice list the live API servers. Each server holds
- * a leased key under `/registry/masterleases/`, so a dead server is removed when its lease expires.
+ * a leased key under `/registry/masterleases/`, so a dead server is removed when its lease expires. A server on the same
+ * machine revokes that lease at once.
  */
 import {
   cloneJson,
@@ -21,6 +22,7 @@ import { isEtcdError } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
 import type { ResourceStack } from './registry/resource-stack.ts';
 import { loopbackContext } from './request/request-context.ts';
+import { LocalPeers } from './server/local-peers.ts';
 import { prefixEnd } from './storage/keys.ts';
 
 /** Interval at which a server renews its lease and reconciles the endpoints. */
@@ -44,12 +46,15 @@ interface KubernetesServiceOptions {
   readonly address: string;
   readonly port: () => number;
   readonly clusterIp: string;
+  /** Whether other servers can run on this machine's port. */
+  readonly sharesPort: boolean;
 }
 
 export class KubernetesService {
   readonly #options: KubernetesServiceOptions;
   readonly #prefix: string;
   #lease: bigint | undefined;
+  #peers: LocalPeers | undefined;
 
   constructor(options: KubernetesServiceOptions) {
     this.#options = options;
@@ -58,16 +63,24 @@ export class KubernetesService {
 
   /** Reconciles until the signal aborts, then removes this server from the endpoints. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, logger } = this.#options;
+    const { clock, logger, sharesPort } = this.#options;
+    let pause = new AbortController();
+    const wake = (): void => pause.abort();
+    signal.addEventListener('abort', wake);
+    if (sharesPort) this.#peers = new LocalPeers(this.#options.id, wake, signal);
     while (!signal.aborted) {
       let pauseMs = RECONCILE_INTERVAL_MS;
+      const havePeersChanged = pause.signal.aborted;
+      pause = new AbortController();
       try {
+        // The cache may still lack the endpoints that were just written.
+        if (havePeersChanged) await this.#untilCurrent();
         await this.reconcile();
       } catch (error) {
         pauseMs = RETRY_INTERVAL_MS;
         logger.warn({ err: error }, 'failed to reconcile the kubernetes Service');
       }
-      await clock.sleep(pauseMs, { signal }).catch(() => undefined);
+      await clock.sleep(pauseMs, { signal: pause.signal }).catch(() => undefined);
     }
     try {
       await this.#leave();
@@ -97,22 +110,36 @@ export class KubernetesService {
   }
 
   async #leave(): Promise<void> {
-    const { client } = this.#options;
     if (this.#lease === undefined) return;
-    // The lease may have expired, after a pause of this process or a jump in virtual time.
-    await client.leaseRevoke(this.#lease).catch((error: unknown) => {
-      if (!isEtcdError(error, 'leaseNotFound')) throw error;
-    });
+    await this.#revoke(this.#lease);
     this.#lease = undefined;
     await this.#writeEndpoints(await this.#liveServers());
+  }
+
+  async #revoke(lease: bigint): Promise<void> {
+    // The lease may have expired, after a pause of this process or a jump in virtual time.
+    await this.#options.client.leaseRevoke(lease).catch((error: unknown) => {
+      if (!isEtcdError(error, 'leaseNotFound')) throw error;
+    });
+  }
+
+  async #untilCurrent(): Promise<void> {
+    const { feed, store } = this.#options.stack;
+    await feed.waitFor(await store.currentRevision());
   }
 
   async #liveServers(): Promise<{ readonly address: string; readonly port: number }[]> {
     const range = { key: Buffer.from(this.#prefix), rangeEnd: Buffer.from(prefixEnd(this.#prefix)) };
     const { kvs } = await this.#options.client.range(range);
     // Skip upstream kube-apiserver's lease keys, which have no ID after the address and hold an Endpoints object without a port.
-    return kvs
-      .filter(({ key }) => key.includes('/', Buffer.byteLength(this.#prefix)))
+    const servers = kvs.flatMap(({ key, value, lease }) => {
+      const [, id] = key.toString().slice(this.#prefix.length).split('/');
+      return id === undefined ? [] : [{ id, value, lease }];
+    });
+    const stopped = this.#peers?.watch(servers.map(({ id }) => id).filter((id) => id !== this.#options.id)) ?? [];
+    for (const { id, lease } of servers) if (stopped.includes(id)) await this.#revoke(lease);
+    return servers
+      .filter(({ id }) => !stopped.includes(id))
       .map(({ value }) => JSON.parse(value.toString()) as { readonly address: string; readonly port: number });
   }
 
@@ -192,7 +219,7 @@ export class KubernetesService {
       if (cached === undefined) {
         await registry.create(wanted, context).catch(async (error: unknown) => {
           // Another server may have won the race and allocated the ClusterIP. Let the cache catch up, then look for its object.
-          await stack.feed.waitFor(await stack.store.currentRevision());
+          await this.#untilCurrent();
           if (registry.cache.get(registry.keyOf(NAMESPACE, name)) === undefined) throw error;
         });
         return;

@@ -157,6 +157,8 @@ export class KubeApiserver implements Component {
   #bootstrapped = false;
   readonly #ready = Promise.withResolvers<void>();
   #port = 0;
+  /** This server's entry in the endpoints of the kubernetes Service. */
+  #endpoint: { readonly leave: AbortController; readonly left: Promise<void> } | undefined;
 
   constructor(options: ServerOptions) {
     this.#options = options;
@@ -447,7 +449,7 @@ export class KubeApiserver implements Component {
       this.#addonPolicy.run(this.#stack, signal),
     );
     this.#running.push(this.#policyTypes.run(signal));
-    if (config.reconcilesEndpoints) this.#running.push(this.#joinService());
+    this.#joinService();
     if (this.#listeners.isShared) this.#running.push(this.#sharePort());
     this.#republishAuthentication();
     logger.info('ready');
@@ -463,8 +465,12 @@ export class KubeApiserver implements Component {
   async #sharePort(): Promise<void> {
     const { clock, logger } = this.#options;
     const { feed, store } = this.#stack;
-    const dismissClients = (): void => this.#http2.drain();
-    const options = { listeners: this.#listeners, feed, store, dismissClients, clock, logger };
+    const dismissClients = (): void => {
+      this.#endpoint?.leave.abort();
+      this.#http2.drain();
+    };
+    const onResume = (): void => this.#joinService();
+    const options = { listeners: this.#listeners, feed, store, dismissClients, onResume, clock, logger };
     await leavePortWhileBehind(options, this.#shutdown.signal);
   }
 
@@ -535,8 +541,9 @@ export class KubeApiserver implements Component {
     await Promise.race([this.#ready.promise, late.promise]).finally(cancel);
   }
 
-  async #joinService(): Promise<void> {
+  #joinService(): void {
     const { config, logger, clock, uuid } = this.#options;
+    if (!config.reconcilesEndpoints || this.#shutdown.signal.aborted) return;
     const service = new KubernetesService({
       stack: this.#stack,
       client: this.#client,
@@ -547,8 +554,11 @@ export class KubeApiserver implements Component {
       address: config.advertiseAddress,
       port: () => this.#port,
       clusterIp: this.#allocation.kubernetesServiceAddress,
+      sharesPort: this.#listeners.isShared,
     });
-    await service.run(this.#shutdown.signal);
+    const leave = new AbortController();
+    const run = async (): Promise<void> => await service.run(leave.signal);
+    this.#endpoint = { leave, left: this.#endpoint?.left.then(run) ?? run() };
   }
 
   async #maintainCaches(signal: AbortSignal): Promise<void> {
@@ -603,6 +613,7 @@ export class KubeApiserver implements Component {
     const { config, clock } = this.#options;
     // Fail /readyz first, so that no new clients are routed here. Then end watches and finish in-flight requests.
     this.#shutdown.abort();
+    this.#endpoint?.leave.abort();
     if (config.shutdownDelayMs > 0 && this.#bootstrapped) await clock.sleep(config.shutdownDelayMs);
     // Stop accepting connections. Another server that shares the port takes the new ones.
     this.#closing = true;
@@ -626,6 +637,7 @@ export class KubeApiserver implements Component {
     cancel();
     this.#stop.abort();
     await Promise.all(this.#running);
+    await this.#endpoint?.left;
     await this.#kubelets[Symbol.asyncDispose]();
     await this.#webhooks[Symbol.asyncDispose]();
     await this.#auditLog?.[Symbol.asyncDispose]();

@@ -1,4 +1,6 @@
 /** Starting and stopping a server whose port other servers can share. */
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { createServer } from 'node:http';
@@ -6,7 +8,8 @@ import type { Duplex } from 'node:stream';
 import { eventually, freePort, TestAuthority } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
 import { request } from 'undici';
-import { ApiFixture, startVirtualStore } from './api-fixture.ts';
+import { LocalPeers } from '../src/server/local-peers.ts';
+import { ApiFixture, etcdClientOf, startVirtualStore } from './api-fixture.ts';
 import { StoreProxy } from './store-proxy.ts';
 
 const host = '127.0.0.1';
@@ -92,17 +95,54 @@ await t.test('a server that is behind the store leaves the port to another, unle
       const statuses = await Promise.all(Array.from({ length: 8 }, async () => await statusOf(port, '/livez')));
       return statuses.every((each) => each === status);
     });
+  await using etcd = etcdClientOf(store);
+  const leases = { key: Buffer.from('/registry/masterleases/'), rangeEnd: Buffer.from('/registry/masterleases0') };
+  const untilEndpoints = async (count: number): Promise<unknown> =>
+    await eventually(async () => (await etcd.range(leases)).kvs.length === count);
   await joinPort();
   lagging.hold();
   await api.request('POST', MAPS, { body: { metadata: { name: 'unseen' } } });
   await t.resolves(untilServedBy(204), 'it leaves');
+  await t.resolves(untilEndpoints(0), 'it also leaves the kubernetes Service');
   await other[Symbol.asyncDispose]();
   await t.resolves(untilServedBy(200), 'it returns when the other has gone');
   await joinPort();
   await t.resolves(untilServedBy(204), 'it leaves again');
   lagging.release();
   await t.resolves(untilServedBy(200), 'it returns when it has caught up');
+  await t.resolves(untilEndpoints(1));
   await other[Symbol.asyncDispose]();
+  const stopped = api[Symbol.asyncDispose]();
+  await eventually(async () => (await statusOf(port, '/livez').catch(() => 0)) === 0);
+  await store.clock.advance(1000);
+  await stopped;
+});
+
+await t.test('a server removes the endpoint of a killed server on its machine, before the lease expires', async (t) => {
+  await using store = await startVirtualStore();
+  await using etcd = etcdClientOf(store);
+  const [local, remote] = [randomUUID(), randomUUID()];
+  for (const [address, id] of [
+    ['192.0.2.2', local],
+    ['192.0.2.3', remote],
+  ]) {
+    const { id: lease } = await etcd.leaseGrant({ ttl: 3600 });
+    const value = Buffer.from(JSON.stringify({ address, port: 6443 }));
+    await etcd.put({ key: Buffer.from(`/registry/masterleases/${address}/${id}`), value, lease });
+  }
+  const [life, watched] = [new AbortController(), Promise.withResolvers<void>()];
+  const _peer = new LocalPeers(local, watched.resolve, life.signal);
+  const port = await freePort();
+  const api = await ApiFixture.start(store, { port, advertiseAddress: '192.0.2.1' });
+  const untilListed = async (wanted: string): Promise<void> =>
+    await eventually(async () => {
+      const { text } = await api.request('GET', '/api/v1/namespaces/default/endpoints/kubernetes');
+      assert.equal(text.match(/192\.0\.2\.\d/gu)?.join(), wanted);
+    });
+  await t.resolves(untilListed('192.0.2.1,192.0.2.2,192.0.2.3'));
+  await watched.promise;
+  life.abort();
+  await t.resolves(untilListed('192.0.2.1,192.0.2.3'), 'a server on another machine stays');
   const stopped = api[Symbol.asyncDispose]();
   await eventually(async () => (await statusOf(port, '/livez').catch(() => 0)) === 0);
   await store.clock.advance(1000);

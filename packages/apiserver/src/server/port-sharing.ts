@@ -10,8 +10,9 @@ interface PortSharingOptions {
   readonly listeners: Listeners;
   readonly feed: StoreFeed;
   readonly store: Pick<ObjectStore, 'seenRevision'>;
-  /** Asks the clients of the open connections to reconnect. */
+  /** Sends the clients to the other servers. */
   readonly dismissClients: () => void;
+  readonly onResume: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -30,7 +31,10 @@ export async function leavePortWhileBehind(options: PortSharingOptions, signal: 
       options.dismissClients();
     } else
       await listeners.resume().then(
-        () => logger.info('taking connections again'),
+        () => {
+          logger.info('taking connections again');
+          options.onResume();
+        },
         (error: unknown) => logger.error({ err: error }, 'failed to listen again'),
       );
   }

@@ -25,6 +25,7 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
         ...(topology.advertiseAddress === undefined
           ? []
           : [topology.advertiseAddress, new URL(topology.componentServer).hostname]),
+        ...(topology.apiserverAddresses ?? []),
         ...addressesOf(options.listen),
         ...(options.tlsSans?.split(',').filter((each) => each !== '') ?? []),
         ...(options.launcher?.hosts ?? []),

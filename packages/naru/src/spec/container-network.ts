@@ -41,6 +41,8 @@ export interface Link {
   readonly hostAddress: string;
   /** A second address of `hostInterface`. Only the ingress uses it, so NetworkPolicies can tell it from the host's other programs. */
   readonly ingressAddress: string;
+  /** Further addresses of `hostInterface`, one for each API server. Empty if there is one server, or if the nodes leave no room. */
+  readonly apiserverAddresses: readonly string[];
   readonly nodeAddresses: readonly string[];
   /** An address that no interface has. */
   readonly unusedAddress: string;
@@ -91,8 +93,12 @@ export const addressBlockOf = (portBase: number): number =>
 const HOST_OFFSET = 254;
 const INGRESS_OFFSET = 253;
 const UNUSED_OFFSET = 252;
+/** The API servers count down from here. */
+const APISERVER_OFFSET = 251;
 
-export type NetworkOptions = Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily'> & AddressRanges;
+export type NetworkOptions = Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily'> &
+  Partial<Pick<ClusterOptions, 'apiservers'>> &
+  AddressRanges;
 
 /** The CIDRs of `defaults`, each replaced by the chosen one of its family. Both are dual-stack lists. */
 const chosenOr = (chosen: string | undefined, defaults: string): Cidr[] =>
@@ -100,16 +106,18 @@ const chosenOr = (chosen: string | undefined, defaults: string): Cidr[] =>
     maskedCidr(parseCidrs(chosen ?? '').find(({ family }) => family === cidr.family) ?? cidr),
   );
 
-function linkOf(family: Link['family'], { portBase, nodes, nodeCidr }: NetworkOptions): Link {
+function linkOf(family: Link['family'], { portBase, nodes, nodeCidr, apiservers = 1 }: NetworkOptions): Link {
   const block = addressBlockOf(portBase);
   const cidrs = chosenOr(nodeCidr, { IPv4: `172.30.${block}.0/24`, IPv6: `fd00:172:30:${block}::/64` }[family]);
   const at = (offset: number): string => cidrs.map((cidr) => addressAt(cidr, offset)).join();
+  const servers = apiservers > 1 && nodes + apiservers <= APISERVER_OFFSET ? apiservers : 0;
   return {
     family,
     nodeCidr: cidrs.map(formatCidr).join(),
     hostAddress: at(HOST_OFFSET),
     ingressAddress: at(INGRESS_OFFSET),
     unusedAddress: at(UNUSED_OFFSET),
+    apiserverAddresses: Array.from({ length: servers }, (_, i) => at(APISERVER_OFFSET - i)),
     nodeAddresses: Array.from({ length: nodes }, (_, i) => at(i + 1)),
   };
 }

@@ -42,6 +42,8 @@ export interface Placement extends ClusterSpec {
   };
   /** The address that the API server advertises to pods. Default: its first bind address. */
   readonly advertiseAddress: string | undefined;
+  /** An address for each API server to advertise instead, so that a scraper can tell the servers apart. */
+  readonly apiserverAddresses?: readonly string[];
   /** The NodePort range to allocate from first, because Docker publishes only these ports. */
   readonly publishedNodePorts?: string;
   /**
@@ -118,6 +120,16 @@ function networkOf({ nodes, options }: ClusterSpec): ReturnType<typeof loopbackN
   };
 }
 
+function apiserverAddressesOf({ nodes, options }: ClusterSpec): readonly string[] {
+  const { apiservers, portBase, ipFamily, extraConfig = [] } = options;
+  if (extraConfig.some((each) => /^apiserver\.(?:bind|advertise)-address=/u.test(each))) return [];
+  if (nodes.kind === 'containerd') return nodes.network.links[0]?.apiserverAddresses ?? [];
+  if (nodes.kind === 'host') return nodes.node.localInterface?.links[0]?.apiserverAddresses ?? [];
+  // IPv6 has only one loopback address.
+  if (apiservers === 1 || ipFamily === 'ipv6') return [];
+  return Array.from({ length: apiservers }, (_, i) => `127.${blockOf(portBase)}.236.${i + 1}`);
+}
+
 /** The placement of the processes that `naru up` runs on this machine. */
 export function machinePlacement(spec: ClusterSpec): Placement {
   const { place, nodes, options } = spec;
@@ -152,6 +164,7 @@ export function machinePlacement(spec: ClusterSpec): Placement {
     ...(place.kind === 'local' ? {} : { publishedIngressPorts }),
     ...(place.kind === 'docker' ? { publishedNodePorts: place.launcher.nodePorts } : {}),
     advertiseAddress,
+    apiserverAddresses: apiserverAddressesOf(spec),
     hostProxy:
       nodes.kind === 'containerd'
         ? { address: nodes.network.hostAddress, ipv6Address: hostIpv6, ownsFirewall: false }

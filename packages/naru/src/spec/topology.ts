@@ -203,7 +203,9 @@ function reservedPorts({ options: { portBase } }: Placement): string {
 }
 
 function apiserverProcess(base: Placement & StoreEndpoints, i: number): ProcessSpec {
-  const { pki, advertiseAddress, publishedNodePorts, apiserverMetricsPort: metricsPort } = base;
+  const { pki, publishedNodePorts, apiserverMetricsPort: metricsPort } = base;
+  const ownAddress = base.apiserverAddresses?.[i - 1];
+  const advertiseAddress = ownAddress ?? base.advertiseAddress;
   const { ca, cert, key } = storeTlsFiles(pki, base.options.etcd);
   const flags = {
     'etcd-servers': base.storeEndpoints.join(','),
@@ -212,7 +214,7 @@ function apiserverProcess(base: Placement & StoreEndpoints, i: number): ProcessS
       : { 'etcd-servers-file': join(base.options.dataDir, files.storeServers) }),
     ...(ca === undefined ? {} : { 'etcd-cafile': ca }),
     ...(cert === undefined || key === undefined ? {} : { 'etcd-certfile': cert, 'etcd-keyfile': key }),
-    'bind-address': base.bindAddresses.apiserver.join(','),
+    'bind-address': base.bindAddresses.apiserver.concat(ownAddress ?? []).join(','),
     ...(advertiseAddress === undefined ? {} : { 'advertise-address': advertiseAddress }),
     'secure-port': String(base.apiserverPort),
     ...(metricsPort === undefined ? {} : { 'metrics-bind-address': `${LOOPBACK}:${metricsPort + i - 1}` }),

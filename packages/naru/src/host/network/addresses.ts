@@ -28,7 +28,7 @@ export const addAddress = (address: string, device: string): readonly string[] =
 ];
 
 /**
- * Gives the host its two addresses of a link. The ingress's must never be the default source address: in IPv4 that is the first one, and
+ * Gives the host its addresses of a link. Only `hostAddress` may be the default source address: in IPv4 that is the first one, and
  * in IPv6 one that is not deprecated.
  */
 export function addHostAddresses(
@@ -39,6 +39,9 @@ export function addHostAddresses(
   const deprecated = link.family === 'IPv6' ? ['preferred_lft', '0'] : [];
   return [
     addAddress(toCidr(link.hostAddress), device),
-    [...addAddress(toCidr(link.ingressAddress), device), ...deprecated],
+    ...[link.ingressAddress, ...link.apiserverAddresses].map((each) => [
+      ...addAddress(toCidr(each), device),
+      ...deprecated,
+    ]),
   ];
 }
