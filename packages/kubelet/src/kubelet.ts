@@ -23,20 +23,23 @@ import {
   type Logger,
   type Suspendable,
 } from '@naru/component';
-import { Gauge, Registry } from 'prom-client';
+import { Registry } from 'prom-client';
 import { abortableClock, unlessAborted } from './abort.ts';
+import { KubeletMetrics } from './kubelet-metrics.ts';
 import { logDirectories } from './log/log-path.ts';
 import { CniConfigFile } from './node/cni-config-file.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
 import { ImageGCManager, type ImageGCPolicy } from './node/image-gc-manager.ts';
 import { NodeAgent, type HeartbeatLimits, type NodeSeed } from './node/node-agent.ts';
 import { logind } from './node/logind.ts';
+import { measureNode } from './node/node-gauges.ts';
 import { ShutdownManager, type ShutdownPolicy } from './node/shutdown-manager.ts';
 import { measureVolumes } from './node/volume-usage.ts';
 import { UsageReader } from './node/usage-reader.ts';
 import type { SharedObjects } from './object-cache.ts';
 import type { DirectApiAccess } from './plan/api-endpoint.ts';
 import { admit, admitResizeInTurn, competesWithOthers, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
+import { samplesOfUsage } from './plan/cadvisor-metrics.ts';
 import { nodeIPsOf } from './plan/pod-network.ts';
 import { refuseSysctls } from './plan/sysctl-allowlist.ts';
 import type { Reserved } from './plan/node-allocatable.ts';
@@ -223,6 +226,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   readonly #informers: SharedInformerFactory;
   readonly #nodeInformer: Informer<Node>;
   readonly #recorder: EventRecorder;
+  readonly #metrics: KubeletMetrics;
   readonly #usage: UsageReader;
   readonly #evictions: EvictionManager | undefined;
   readonly #shutdown: ShutdownManager | undefined;
@@ -246,6 +250,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const random = options.random ?? Math.random;
     this.#clock = clock;
     this.#random = random;
+    this.#metrics = new KubeletMetrics(this.registry, clock);
     this.#informers = new SharedInformerFactory({ client, clock, random, logger });
     this.#nodeInformer =
       options.shared?.object(nodes, nodeName) ??
@@ -352,6 +357,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       ...options,
       clock,
       runtimeVersion,
+      metrics: this.#metrics,
       onReady: () => this.#onNetworkChanged(),
     });
     cleanup.use(opened.runtime);
@@ -366,6 +372,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
         ...environment,
         client,
         recorder,
+        metrics: this.#metrics,
         sharedObjects: options.shared?.object,
         services: () => informers.informer(services),
         node: () => this.#nodeAgent?.node,
@@ -385,6 +392,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
         hasOutdatedIP: (sandbox) => this.#cniConfig?.isOutdated(sandbox) === true,
         policyChannel: stateFile === undefined ? undefined : policyFiles(stateFile),
         statuses,
+        metrics: this.#metrics,
         hostIPs: nodeIPsOf(options),
         podLogsDir: logDirectories(options).pods,
         readNode: async () => await this.#nodeAgent?.readNode(),
@@ -461,6 +469,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       usage: async () => await this.#usage.read(),
       reclaimDisk: async () => await this.#imageGC?.deleteUnusedImages(),
       warn: (reason, message) => this.#nodeEvent('Warning', reason, message),
+      metrics: this.#metrics,
       onPressure: () => this.#updateStatus(),
       clock: this.#clock,
       logger,
@@ -623,6 +632,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       pods: () => [...this.#workers.workers].map((worker) => worker.pod),
       usage: async (wanted) => await this.#usage.read(wanted),
       details: async () => await this.#parts.details?.read(this.#workers.active.map(({ pod }) => pod)),
+      cadvisorSamples: async () => (await this.#parts.sampleCgroups?.()) ?? samplesOfUsage(await this.#usage.read()),
       probeRegistry: this.#parts.probeRegistry ?? new Registry(),
       machine: this.#parts.machine,
       localVolumes: this.#parts.localVolumes,
@@ -642,16 +652,10 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       pods: () => this.#workers.active.map(({ pod }) => pod),
       usageOf: async (pod) => await this.#parts.volumes.claimUsage(pod),
     });
-    const size = (): number => this.#workers.size;
-    this.registry.registerMetric(
-      new Gauge({
-        name: 'kubelet_running_pods',
-        help: 'Number of pods that have a worker.',
-        registers: [],
-        collect() {
-          this.set(size());
-        },
-      }),
-    );
+    measureNode(this.registry, {
+      nodeName: this.#options.nodeName,
+      pods: () => Array.from(this.#workers.workers, ({ lastRead }) => lastRead),
+      volumes: () => this.#parts.volumes.states,
+    });
   }
 }

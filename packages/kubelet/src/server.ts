@@ -13,6 +13,7 @@ import { lowestBindablePort } from '@naru/node';
 import { Registry } from 'prom-client';
 import { bootstrapIdentity } from './certificate/bootstrap.ts';
 import { CertificateManager } from './certificate/certificate-manager.ts';
+import { CertificateMetrics } from './certificate/certificate-metrics.ts';
 import { CertificateStore } from './certificate/certificate-store.ts';
 import { clientCertificateStore, followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
 import { Kubelet, type KubeletOptions } from './kubelet.ts';
@@ -83,7 +84,17 @@ export async function start(options: StartOptions, environment: Environment): Pr
   const rotate = (store: CertificateStore, purpose: 'client' | 'server', used: DynamicTls | undefined): void => {
     const hosts = purpose === 'client' ? [] : [nodeName, ...nodeIPsOf(options)];
     const onRotated = async (): Promise<unknown> => await used?.refresh();
-    const manager = new CertificateManager({ ...services, client, store, purpose, hosts, nodeName, onRotated });
+    const metrics = new CertificateMetrics(registry, purpose, services.clock);
+    const manager = new CertificateManager({
+      ...services,
+      client,
+      store,
+      purpose,
+      hosts,
+      nodeName,
+      onRotated,
+      metrics,
+    });
     const rotation = manager.run(stop.signal);
     stack.defer(async () => {
       stop.abort();

@@ -17,8 +17,10 @@ import {
   testEnvironment,
   VirtualClock,
 } from '@naru/testkit';
+import { Registry } from 'prom-client';
 import { bootstrapIdentity } from '../src/certificate/bootstrap.ts';
 import { CertificateManager } from '../src/certificate/certificate-manager.ts';
+import { CertificateMetrics } from '../src/certificate/certificate-metrics.ts';
 import { CertificateStore } from '../src/certificate/certificate-store.ts';
 
 const DAY_MS = 86_400_000;
@@ -78,6 +80,7 @@ class SigningApi implements AsyncDisposable {
 class Rotation implements AsyncDisposable {
   readonly clock = new VirtualClock();
   readonly api = new SigningApi();
+  readonly registry = new Registry();
   readonly #stop = new AbortController();
   readonly #running: Promise<void>;
   #rotations = 0;
@@ -89,6 +92,7 @@ class Rotation implements AsyncDisposable {
       nodeName: 'node-1',
       purpose,
       hosts,
+      metrics: new CertificateMetrics(this.registry, purpose, this.clock),
       clock: this.clock,
       logger: silentLogger(),
       random: () => 0.5,
@@ -124,6 +128,7 @@ await t.test('a client certificate is requested at once, and rotated before it e
   const store = new CertificateStore(dir, 'kubelet-client');
   {
     await using rotation = new Rotation(dir, 'client');
+    t.match(await rotation.registry.metrics(), /^kubelet_certificate_manager_client_ttl_seconds \+Inf$/mu);
     const { spec } = await rotation.issue();
     t.match(spec, {
       signerName: 'kubernetes.io/kube-apiserver-client-kubelet',
@@ -144,6 +149,7 @@ await t.test('a client certificate is requested at once, and rotated before it e
       [1, 1],
       'rotation waits for 80% of the lifetime',
     );
+    t.match(await rotation.registry.metrics(), /_client_ttl_seconds 1814\d{3}$/mu, '21 days are left');
     rotation.clock.stepDate(DAY_MS);
     await rotation.clock.advance(60_000);
     await rotation.issue();
@@ -171,6 +177,7 @@ await t.test('a denied or unanswered request is followed by a new one', async (t
   await rotation.clock.advance(16 * 60_000);
   await rotation.api.next();
   t.equal((await rotation.api.requests()).length, 3);
+  t.match(await rotation.registry.metrics(), /^kubelet_server_expiration_renew_errors 2$/mu);
 });
 
 await t.test('a serving certificate is replaced when the node’s addresses change', async (t) => {

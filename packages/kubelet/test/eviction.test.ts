@@ -4,6 +4,8 @@ import t from '@naru/testkit/tap';
 import type { Pod, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
+import { Registry } from 'prom-client';
+import { KubeletMetrics } from '../src/kubelet-metrics.ts';
 import { EvictionManager, type EvictionManagerOptions } from '../src/node/eviction-manager.ts';
 import { observeMachine } from '../src/node/machine.ts';
 import { readStorageUsage } from '../src/node/storage-usage.ts';
@@ -113,7 +115,8 @@ await t.test('pods are evicted one at a time until no threshold is met', async (
     logger: silentLogger(),
     signal: new AbortController().signal,
   };
-  const manager = new EvictionManager(options);
+  const registry = new Registry();
+  const manager = new EvictionManager({ ...options, metrics: new KubeletMetrics(registry, clock) });
   manager.start();
   await clock.advance(10_000);
   t.same(evicted, []);
@@ -122,6 +125,7 @@ await t.test('pods are evicted one at a time until no threshold is met', async (
   t.same(evicted, [
     'large 0 The node was low on resource: memory. Threshold quantity: 100Mi, available: 51200Ki. Container c was using 20480Ki, request is 0, has larger consumption of memory. ',
   ]);
+  t.match(await registry.metrics(), /^kubelet_evictions\{eviction_signal="memory.available"\} 1$/mu);
   t.match(manager.pressure, { memory: true, disk: false });
   t.match(manager.refusal(pod('new')), /MemoryPressure/u);
   t.equal(manager.refusal(pod('modest', { request: '1Mi' })), undefined);
@@ -189,7 +193,9 @@ await t.test('pods that exceed their ephemeral storage limits are evicted', asyn
   };
   const stop = new AbortController();
   t.teardown(() => stop.abort());
+  const registry = new Registry();
   new EvictionManager({
+    metrics: new KubeletMetrics(registry, systemClock),
     policy: { thresholds: [], transitionMs: 0, maxPodGraceSeconds: 0 },
     observe: async () => ({}),
     pods: () => pods.map((pod) => ({ pod, isActive: true, evict: (cause) => evict(pod.metadata.name, cause) })),
@@ -211,6 +217,11 @@ await t.test('pods that exceed their ephemeral storage limits are evicted', asyn
     signal: stop.signal,
   }).start();
   await thirdEviction.promise;
+  t.same((await registry.metrics()).match(/\w+(?=\.limit"\} 1)/gu), [
+    'emptydirfs',
+    'ephemeralpodfs',
+    'ephemeralcontainerfs',
+  ]);
   t.strictSame(evicted, [
     ['volume', { message: 'Usage of EmptyDir volume "data" exceeds the limit "1Mi". ' }],
     ['total', { message: 'Pod ephemeral local storage usage exceeds the total limit of containers 4000Ki. ' }],

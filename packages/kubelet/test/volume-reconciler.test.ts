@@ -94,9 +94,20 @@ await t.test('the actual state converges, and no volume is taken from a pod that
       paths: mounts.map((each) => reconciler.pathOf(each.slice(0, 1), each.slice(2))),
       devices: [...actual.devices.keys()].toSorted(),
       inUse: reconciler.inUse,
+      counts: ['desired', 'actual'].map(
+        (kind) => reconciler.states.filter((each) => each.state.startsWith(kind)).length,
+      ),
     };
     stop.abort();
-    deepStrictEqual(state, { violations: [], pending: 0, mounts, paths: mounts, devices: inUse, inUse });
+    deepStrictEqual(state, {
+      violations: [],
+      pending: 0,
+      mounts,
+      paths: mounts,
+      devices: inUse,
+      inUse,
+      counts: [mounts.length, mounts.length],
+    });
   });
   await t.resolves(fc.assert(property, { seed: 1, numRuns: 100 }));
 });

@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Client } from '@naru/client';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
+import type { CertificateMetrics } from './certificate-metrics.ts';
 import { validityOf, type CertificateStore, type StoredPair } from './certificate-store.ts';
 import { obtainCertificate, type CertificateSpec } from './obtain-certificate.ts';
 
@@ -12,6 +13,7 @@ const CLOCK_CHECK_MS = 60_000;
 interface CertificateManagerOptions extends CertificateSpec {
   readonly client: Client;
   readonly store: CertificateStore;
+  readonly metrics: CertificateMetrics;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: () => number;
@@ -29,10 +31,12 @@ export class CertificateManager {
 
   /** Runs the rotation loop until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, logger, store, purpose } = this.#options;
+    const { clock, logger, store, purpose, metrics } = this.#options;
     for (let failures = 0; !signal.aborted;) {
       try {
-        const deadlineMs = this.#deadlineOf(await store.read());
+        const pair = await store.read();
+        metrics.notAfterMs = pair === undefined ? Infinity : validityOf(pair).notAfterMs;
+        const deadlineMs = this.#deadlineOf(pair);
         while (clock.now() < deadlineMs)
           await clock.sleep(Math.min(deadlineMs - clock.now(), CLOCK_CHECK_MS), { signal });
         await this.#rotate(signal);
@@ -40,6 +44,7 @@ export class CertificateManager {
         failures = 0;
       } catch (error) {
         if (signal.aborted) return;
+        metrics.renewErrors.inc();
         logger.warn({ err: error, purpose }, 'failed to rotate certificate, retrying');
         await clock
           .sleep(backoffMs(failures++, { ...retry, random: this.#options.random }), { signal })

@@ -1,5 +1,6 @@
 import { podQosClass, type Pod, type Stored } from '@naru/api';
 import { messageOf, type Clock, type Logger } from '@naru/component';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import {
   evictionMessage,
   isCritical,
@@ -43,6 +44,7 @@ export interface EvictionManagerOptions {
   readonly warn: (reason: string, message: string) => void;
   /** Called when the node's conditions have changed. */
   readonly onPressure: () => void;
+  readonly metrics?: KubeletMetrics | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
@@ -126,8 +128,10 @@ export class EvictionManager {
     const usageOf = await this.#usage();
     for (const each of limited) {
       const storage = await this.#storage(each.pod, usageOf(each.pod));
-      const message = exceededStorageLimit(each.pod, storage);
-      if (message !== undefined) each.evict({ message }, 0);
+      const exceeded = exceededStorageLimit(each.pod, storage);
+      if (exceeded === undefined) continue;
+      each.evict({ message: exceeded.message }, 0);
+      this.#options.metrics?.count('evictions', { eviction_signal: exceeded.signal });
     }
   }
 
@@ -177,5 +181,6 @@ export class EvictionManager {
     this.#evicted = active.find(({ pod }) => pod.metadata.uid === first.pod.metadata.uid);
     const grace = threshold.graceMs === 0 ? 0 : policy.maxPodGraceSeconds;
     this.#evicted?.evict({ message: evictionMessage(threshold, observation, first), isDisruption: true }, grace);
+    this.#options.metrics?.count('evictions', { eviction_signal: threshold.signal });
   }
 }

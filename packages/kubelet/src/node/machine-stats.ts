@@ -1,5 +1,7 @@
 /** Usage of the machine and of the kubelet's process, from /proc. */
 import { readFileSync } from 'node:fs';
+import { readOrEmpty } from '@naru/node';
+import type { InterfaceCounters } from '../plan/cadvisor-metrics.ts';
 import type { NodeDetails } from '../plan/stats-summary.ts';
 import type { ContainerStats, InterfaceStats } from '../runtime-service.ts';
 
@@ -69,13 +71,25 @@ export function readTasks(): NodeDetails['rlimit'] {
   };
 }
 
-/** The counters of the interfaces in the kubelet's network namespace. */
-export function readInterfaces(): readonly InterfaceStats[] {
-  return [...readFileSync('/proc/net/dev', 'latin1').matchAll(/^ *([^\s:]+): *(\d.*)$/gmu)]
+/** The counters of the interfaces in a process's network namespace. Empty if it has exited. */
+export function readInterfaceCounters(pid: number | 'self' = 'self'): readonly InterfaceCounters[] {
+  return [...readOrEmpty(`/proc/${pid}/net/dev`).matchAll(/^ *([^\s:]+): *(\d.*)$/gmu)]
     .filter(([, name = '']) => !ignoredInterface.test(name))
     .map(([, name = '', columns = '']) => {
       const counters = columns.split(/ +/u).map(Number);
-      const [[rxBytes = 0, , rxErrors = 0], [txBytes = 0, , txErrors = 0]] = [counters, counters.slice(8)];
-      return { name, rxBytes, rxErrors, txBytes, txErrors };
+      const [rxBytes = 0, rxPackets = 0, rxErrors = 0, rxDropped = 0] = counters;
+      const [txBytes = 0, txPackets = 0, txErrors = 0, txDropped = 0] = counters.slice(8);
+      return { name, rxBytes, rxPackets, rxErrors, rxDropped, txBytes, txPackets, txErrors, txDropped };
     });
+}
+
+/** The node's interfaces, with the fields of /stats/summary. */
+export function readInterfaces(): readonly InterfaceStats[] {
+  return readInterfaceCounters().map(({ name, rxBytes, rxErrors, txBytes, txErrors }) => ({
+    name,
+    rxBytes,
+    rxErrors,
+    txBytes,
+    txErrors,
+  }));
 }

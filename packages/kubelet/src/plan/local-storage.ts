@@ -12,6 +12,8 @@ export interface StorageUsage {
 }
 
 interface StorageLimit {
+  /** The label of kubelet_evictions. */
+  readonly signal: 'emptydirfs.limit' | 'ephemeralpodfs.limit' | 'ephemeralcontainerfs.limit';
   readonly limit: Quantity;
   readonly used: (usage: StorageUsage) => number;
   /** The eviction message, in upstream's format. */
@@ -29,22 +31,27 @@ export function storageLimits(pod: Pod): readonly StorageLimit[] {
     if (emptyDir?.sizeLimit === undefined || emptyDir.medium === 'Memory') continue;
     const limit = parseQuantity(emptyDir.sizeLimit);
     const message = `Usage of EmptyDir volume "${name}" exceeds the limit "${limit.toString()}". `;
-    limits.push({ limit, used: ({ emptyDirs }) => emptyDirs.get(name) ?? 0, message });
+    limits.push({ signal: 'emptydirfs.limit', limit, used: ({ emptyDirs }) => emptyDirs.get(name) ?? 0, message });
   }
   const total = podLimits(pod.spec).get(EPHEMERAL_STORAGE);
   if (total !== undefined) {
     const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${total.toString()}. `;
-    limits.push({ limit: total, used: totalBytes, message });
+    limits.push({ signal: 'ephemeralpodfs.limit', limit: total, used: totalBytes, message });
     for (const { name, resources } of allContainers(pod.spec)) {
       const limit = parseQuantity(resources?.limits?.[EPHEMERAL_STORAGE] ?? 0);
       const own = `Container ${name} exceeded its local ephemeral storage limit "${limit.toString()}". `;
-      limits.push({ limit, used: ({ containers }) => containers.get(name) ?? 0, message: own });
+      limits.push({
+        signal: 'ephemeralcontainerfs.limit',
+        limit,
+        used: ({ containers }) => containers.get(name) ?? 0,
+        message: own,
+      });
     }
   }
   return limits.filter(({ limit }) => limit.sign > 0);
 }
 
-/** The eviction message for the first exceeded limit; undefined if the pod is within all its limits. */
-export function exceededStorageLimit(pod: Pod, usage: StorageUsage): string | undefined {
-  return storageLimits(pod).find(({ limit, used }) => used(usage) > limit.toNumber())?.message;
+/** The first exceeded limit; undefined if the pod is within all its limits. */
+export function exceededStorageLimit(pod: Pod, usage: StorageUsage): StorageLimit | undefined {
+  return storageLimits(pod).find(({ limit, used }) => used(usage) > limit.toNumber());
 }

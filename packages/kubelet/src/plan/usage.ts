@@ -1,5 +1,6 @@
-/** Formats resource usage for /metrics/resource and /metrics/cadvisor (Prometheus text). */
+/** Formats resource usage for /metrics/resource (Prometheus text). */
 import type { MemoryDetails } from '../runtime-service.ts';
+import { MetricsText, type Labels } from './metrics-text.ts';
 
 export interface Amounts {
   /** The time of the sample, in milliseconds since the epoch. */
@@ -58,34 +59,6 @@ export interface NodeUsage extends Amounts {
 export interface Usage {
   readonly node: NodeUsage;
   readonly pods: readonly PodUsage[];
-}
-
-type Labels = Readonly<Record<string, string>>;
-
-/** Escapes a label value for the Prometheus text format. */
-const escaped = (text: string): string => text.replaceAll(/[\\"]/gu, String.raw`\$&`).replaceAll('\n', String.raw`\n`);
-
-class MetricsText {
-  readonly #lines: string[] = [];
-
-  family(
-    name: string,
-    type: 'counter' | 'gauge',
-    help: string,
-    samples: readonly (readonly [Labels, number, number?])[],
-  ): this {
-    this.#lines.push(`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`);
-    for (const [labels, value, timestamp] of samples) {
-      const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escaped(text)}"`);
-      const at = timestamp === undefined ? '' : ` ${Math.floor(timestamp)}`;
-      this.#lines.push(`${name}${pairs.length === 0 ? '' : `{${pairs.join(',')}}`} ${value}${at}`);
-    }
-    return this;
-  }
-
-  toString(): string {
-    return `${this.#lines.join('\n')}\n`;
-  }
 }
 
 /** Undefined if there is no amount, or one is unknown. */
@@ -160,35 +133,5 @@ export function resourceMetrics({ node, pods }: Usage): string {
     .family('resource_scrape_error', 'gauge', '1 if there was an error while getting container metrics, 0 otherwise', [
       [{}, 0],
     ])
-    .toString();
-}
-
-/** Renders /metrics/cadvisor, limited to the series that dashboards use most. */
-export function cadvisorMetrics(
-  { node, pods }: Usage,
-  machine: { readonly cpu: number; readonly memoryBytes: number },
-): string {
-  const containers = pods.flatMap(({ namespace, name: pod, containers: all }) =>
-    all.map((usage) => ({ usage, labels: { container: usage.name, image: usage.image, namespace, pod } })),
-  );
-  return new MetricsText()
-    .family('container_cpu_usage_seconds_total', 'counter', 'Cumulative cpu time consumed in seconds.', [
-      [{ id: '/' }, node.cpuSeconds, node.timestamp],
-      ...containers.map(
-        ({ usage, labels }) => [{ ...labels, cpu: 'total' }, usage.cpuSeconds, usage.timestamp] as const,
-      ),
-    ])
-    .family('container_memory_working_set_bytes', 'gauge', 'Current working set in bytes.', [
-      [{ id: '/' }, node.workingSetBytes, node.timestamp],
-      ...containers.map(({ usage, labels }) => [labels, usage.workingSetBytes, usage.timestamp] as const),
-    ])
-    .family(
-      'container_start_time_seconds',
-      'gauge',
-      'Start time of the container since unix epoch in seconds.',
-      containers.map(({ usage, labels }) => [labels, usage.startedAt / 1000] as const),
-    )
-    .family('machine_cpu_cores', 'gauge', 'Number of logical CPU cores.', [[{}, machine.cpu]])
-    .family('machine_memory_bytes', 'gauge', 'Amount of memory installed on the machine.', [[{}, machine.memoryBytes]])
     .toString();
 }

@@ -2,6 +2,7 @@ import type { Node, Pod, Stored } from '@naru/api';
 import { messageOf, type Environment } from '@naru/component';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { DraManager } from '../dra/dra-manager.ts';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import type { Refusal } from '../plan/admit.ts';
 import type { Probes } from '../probe/probe-manager.ts';
 import type { PodSandbox, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
@@ -40,6 +41,7 @@ interface NodeOptions {
   /** If set, containers wait until kube-proxy has applied their pod's NetworkPolicies. */
   readonly policyChannel: PolicyChannel | undefined;
   readonly statuses: StatusManager;
+  readonly metrics?: KubeletMetrics | undefined;
   readonly hostIPs: readonly string[];
   readonly podLogsDir: string;
   /** Reads the Node from the API server; undefined if that fails. */
@@ -58,6 +60,7 @@ export function createPodWorkers(
     hasOutdatedIP,
     policyChannel,
     statuses,
+    metrics,
     hostIPs,
     podLogsDir,
     readNode,
@@ -104,13 +107,25 @@ export function createPodWorkers(
       admit: admitAndAllocate,
       setup,
       syncPolicy,
+      metrics,
       onFinished,
       clock,
       random,
       logger,
       signal,
     });
-  const podWorkers = new PodWorkers({ runtime, statuses, storage, dra, syncPolicy, newWorker, clock, logger, signal });
+  const podWorkers = new PodWorkers({
+    runtime,
+    statuses,
+    storage,
+    dra,
+    syncPolicy,
+    newWorker,
+    metrics,
+    clock,
+    logger,
+    signal,
+  });
   return podWorkers;
 }
 

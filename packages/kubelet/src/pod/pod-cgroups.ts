@@ -15,6 +15,7 @@ import {
   slicePath,
   type CgroupLimits,
 } from '@naru/node';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import type { Observation } from '../plan/eviction.ts';
 import {
   containerResources,
@@ -58,6 +59,7 @@ interface PodCgroupsOptions extends CgroupPolicy {
   readonly runtimeDriver: () => CgroupDriver | undefined;
   /** The active pods, with their allocated resources. */
   readonly pods: () => readonly Pod[];
+  readonly metrics?: KubeletMetrics | undefined;
   readonly logger: Logger;
 }
 
@@ -79,8 +81,15 @@ export class PodCgroups implements ResourceLimits {
     return this.#options.driver !== 'none';
   }
 
-  get #perQos(): boolean {
+  /** Whether pods and QoS classes have cgroups. */
+  get perQos(): boolean {
     return this.areEnabled && this.#options.perQos !== false;
+  }
+
+  /** The cgroups above those of pods. */
+  get qosPaths(): readonly string[] {
+    const classes = ['Guaranteed', 'Burstable', 'BestEffort'] as const;
+    return classes.map((each) => this.#pathOf(qosCgroup(each, this.#options.root)));
   }
 
   get #usesSlices(): boolean {
@@ -89,7 +98,7 @@ export class PodCgroups implements ResourceLimits {
 
   /** Keeps the QoS cgroups up to date as pods end, until the clock's timers are canceled. The first pod creates them. */
   start(clock: Clock): void {
-    if (!this.#perQos) return;
+    if (!this.perQos) return;
     const sync = async (): Promise<void> => {
       if (cgroupExists(this.#kubepods)) await this.#syncQos();
       this.start(clock);
@@ -99,7 +108,7 @@ export class PodCgroups implements ResourceLimits {
 
   /** The sandbox's cgroup parent. '' leaves the choice to the runtime. */
   parentOf(pod: Stored<Pod>): string {
-    return this.#perQos ? this.#pathOf(podCgroup(pod, this.#options.root)) : '';
+    return this.perQos ? this.#pathOf(podCgroup(pod, this.#options.root)) : '';
   }
 
   /**
@@ -107,7 +116,7 @@ export class PodCgroups implements ResourceLimits {
    * @param before the pod before a resize in progress; the larger limits of the two apply
    */
   async limit(pod: Stored<Pod>, before: Stored<Pod> = pod): Promise<void> {
-    if (!this.#perQos) return;
+    if (!this.perQos) return;
     await this.#syncQos();
     const pidsMax = Math.max(0, this.#options.podPidsMax ?? 0);
     await this.#apply(this.parentOf(pod), { ...maxResources(podResources(pod), podResources(before)), pidsMax });
@@ -126,13 +135,15 @@ export class PodCgroups implements ResourceLimits {
 
   /** Removes the pod's cgroup, which runtimes leave behind. */
   async remove(podUid: string): Promise<void> {
-    if (!this.#perQos) return;
+    if (!this.perQos) return;
+    const end = this.#options.metrics?.startTimer('cgroupOperation');
     for (const group of podCgroups(podUid, this.#options.root)) await removeCgroupOrSlice(group);
+    end?.({ operation_type: 'destroy' });
   }
 
   /** The memory left below the limit of `kubepods`: upstream's allocatableMemory.available. Undefined if none is reserved. */
   observeMemory(): Observation | undefined {
-    if (!this.#perQos || this.#options.enforcedReserved?.memory === undefined) return undefined;
+    if (!this.perQos || this.#options.enforcedReserved?.memory === undefined) return undefined;
     const used = cgroupWorkingSet(this.#kubepods);
     const capacity = this.#nodeLimits().memoryLimitInBytes;
     return used === undefined ? undefined : { available: Math.max(0, capacity - used), capacity };
@@ -183,6 +194,8 @@ export class PodCgroups implements ResourceLimits {
   }
 
   async #apply(path: string, limits: CgroupLimits): Promise<void> {
+    const end = this.#options.metrics?.startTimer('cgroupOperation');
+    const labels = { operation_type: cgroupExists(path) ? 'update' : 'create' };
     try {
       // A kubelet in a container may see the host's slices without being able to reach systemd.
       if (this.#usesSlices && hasSystemd()) await ensureSlice(path, limits);
@@ -192,6 +205,8 @@ export class PodCgroups implements ResourceLimits {
       }
     } catch (error) {
       throw new Error(`failed to set up cgroup ${path}: ${messageOf(error)}`, { cause: error });
+    } finally {
+      end?.(labels);
     }
   }
 }

@@ -1,6 +1,7 @@
 import { equalJson, isTerminalPhase, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
 import { messageOf, type Environment } from '@naru/component';
 import type { DraManager } from '../dra/dra-manager.ts';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import type { Refusal, ResizingPod } from '../plan/admit.ts';
 import { computePodActions, type ContainerToKill, type PodActions } from '../plan/compute-pod-actions.ts';
 import {
@@ -60,6 +61,7 @@ interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
     readonly interactiveStartMs?: number;
     readonly resumesFromStatus?: boolean;
   };
+  readonly metrics?: KubeletMetrics | undefined;
   /** The pod has terminated and was deleted from the API, so the worker can be dropped. */
   readonly onFinished: () => void;
 }
@@ -88,8 +90,11 @@ export class PodWorker {
   /** Independent of the state, since a pod can fail or be deleted before or after its admission. */
   #isAdmitted = false;
   #hasRunAdmission = false;
-  /** The runtime's state when it was last read. */
   #lastRead: RuntimePod = { sandboxes: [], containers: [] };
+  /** The next sync's label in the metrics. */
+  #syncType: 'create' | 'update' | 'sync' = 'create';
+  /** Records the pod's start duration. Undefined once it has run. */
+  #endStart: ((labels: object) => void) | undefined;
 
   constructor(pod: Stored<Pod>, options: PodWorkerOptions) {
     const { killer, resizer, recorder, syncPolicy, clock, random, logger, signal } = options;
@@ -98,6 +103,7 @@ export class PodWorker {
     this.#state = afterUpdate(syncing, pod.metadata);
     this.#desired = pod;
     this.#pod = resizer.allocated(pod);
+    if ((pod.status?.phase ?? 'Pending') === 'Pending') this.#endStart = options.metrics?.startTimer('podStart');
     this.#loop = new SyncLoop({
       sync: async () => await this.#sync(),
       runningContainers: () => this.#lastRead.containers.filter(isRunning),
@@ -135,6 +141,11 @@ export class PodWorker {
     return this.#state.name !== 'terminated' && !isTerminalPhase(this.status.phase);
   }
 
+  /** The runtime's state when it was last read. */
+  get lastRead(): RuntimePod {
+    return this.#lastRead;
+  }
+
   get isAdmitted(): boolean {
     return this.#isAdmitted;
   }
@@ -159,6 +170,8 @@ export class PodWorker {
   update(pod: Stored<Pod>): void {
     if (!equalJson(pod.spec, this.#desired.spec)) this.#allowRetries();
     const isRoutine = isRoutineUpdate(pod, this.#desired);
+    if (this.#syncType === 'sync' && pod.metadata.generation !== this.#desired.metadata.generation)
+      this.#syncType = 'update';
     this.#desired = pod;
     this.#pod = this.#options.resizer.allocated(pod);
     this.#state = afterUpdate(this.#state, pod.metadata);
@@ -242,17 +255,24 @@ export class PodWorker {
 
   /** Runs one sync. Returns the time of the next one, if it needs a timer. */
   async #sync(): Promise<number | undefined> {
-    switch (this.#state.name) {
-      case 'syncing':
-      case 'failed':
-        return await this.#syncPod();
-      case 'terminating':
-        if (!this.#awaitsStop(this.#state)) await this.#syncTerminatingPod();
-        break;
-      case 'terminated':
-        await this.#syncTerminatedPod();
+    const end = this.#options.metrics?.startTimer('podSync');
+    const labels = { operation_type: this.#syncType };
+    this.#syncType = 'sync';
+    try {
+      switch (this.#state.name) {
+        case 'syncing':
+        case 'failed':
+          return await this.#syncPod();
+        case 'terminating':
+          if (!this.#awaitsStop(this.#state)) await this.#syncTerminatingPod();
+          break;
+        case 'terminated':
+          await this.#syncTerminatedPod();
+      }
+      return undefined;
+    } finally {
+      end?.(labels);
     }
-    return undefined;
   }
 
   /** Syncs a pod that is not being deleted. The state can change at every `await`. */
@@ -318,6 +338,10 @@ export class PodWorker {
       failure: runtime.containers.some(isRunning) ? undefined : this.#failure,
       isTerminated,
     });
+    if (this.status.phase === 'Running') {
+      this.#endStart?.({});
+      this.#endStart = undefined;
+    }
     if (wasTerminal || !isTerminalPhase(this.status.phase) || isTerminated) return;
     // The pod has just reached a terminal phase: another sync stops its remaining containers and its sandbox.
     this.#loop.requeue();

@@ -2,6 +2,7 @@ import { isMirrorPod, type Pod, type Stored } from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import type { DraManager } from '../dra/dra-manager.ts';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import { restoredPod } from '../plan/restored-pod.ts';
 import { labels, type PodSandbox, type RuntimeService } from '../runtime-service.ts';
 import type { PodStorage } from './pod-storage.ts';
@@ -33,6 +34,7 @@ interface PodWorkersOptions {
   readonly dra?: Pick<DraManager, 'removeOrphans'> | undefined;
   readonly syncPolicy: SyncPolicy;
   readonly newWorker: (pod: Stored<Pod>, onFinished: () => void) => PodWorker;
+  readonly metrics?: KubeletMetrics | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
@@ -48,6 +50,7 @@ export class PodWorkers implements AsyncDisposable {
   #seen = new Map<string, { readonly state: string; readonly podUid: string }>();
   /** The sandboxes seen at the last relist, by id. */
   #sandboxes = new Map<string, PodSandbox>();
+  #endRelistInterval: ((labels: object) => void) | undefined;
 
   constructor(options: PodWorkersOptions) {
     this.#options = options;
@@ -103,14 +106,24 @@ export class PodWorkers implements AsyncDisposable {
     const { runtime, logger, syncPolicy } = this.#options;
     runtime.onContainerEvent((event) => this.#workers.get(event.podUid)?.containerChanged(event));
     this.#repeat(syncPolicy.relistMs, async () => {
+      using _ = this.#measureRelist();
       await this.#relist().catch((error: unknown) => logger.warn({ err: error }, 'failed to list containers'));
     });
     this.#repeat(syncPolicy.sandboxRelistMs, async () => {
+      using _ = this.#measureRelist();
       await this.#relistSandboxes().catch((error: unknown) => logger.debug({ err: error }, 'failed to list sandboxes'));
     });
     this.#repeat(syncPolicy.resyncMs, async () => {
       for (const worker of this.#workers.values()) worker.wake();
     });
+  }
+
+  #measureRelist(): Disposable {
+    const { metrics } = this.#options;
+    this.#endRelistInterval?.({});
+    this.#endRelistInterval = metrics?.startTimer('relistInterval');
+    const end = metrics?.startTimer('relist');
+    return { [Symbol.dispose]: () => end?.({}) };
   }
 
   /** Runs a task that does not reject with a pause of `periodMs` before each run; never if that is undefined. */

@@ -98,6 +98,7 @@ export function createHostParts(
     nodePaths,
     reportInUse: updateNodeStatus,
     onChange: wake,
+    metrics: dependencies.metrics,
     recorder,
     clock,
     logger,

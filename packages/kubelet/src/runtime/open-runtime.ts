@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import { logDirectories, type LogLocation } from '../log/log-path.ts';
 import type { NodeIPs } from '../plan/pod-network.ts';
 import { wasPulled } from '../pod/image-pull-records.ts';
@@ -10,11 +11,14 @@ import { LinuxPods } from '../pod/linux-pods.ts';
 import { PodCgroups, type CgroupDriver, type CgroupPolicy } from '../pod/pod-cgroups.ts';
 import { cgroupDriverReader } from './cri/cgroup-driver.ts';
 import { withCgroups } from './cri/cgroup-parts.ts';
+import { sampleCgroups } from './cri/cgroup-samples.ts';
+import { CgroupStats } from './cri/cgroup-stats.ts';
 import { CriClient } from './cri/cri-client.ts';
 import { CriImages } from './cri/cri-images.ts';
 import { CriPodSetup } from './cri/cri-pod-setup.ts';
 import { CriRuntime } from './cri/cri-runtime.ts';
 import { CriStatus } from './cri/cri-status.ts';
+import { sandboxImageReader } from './cri/sandbox-image.ts';
 import { createCniConfig, ownerLabels, type SharedRuntimeOptions } from './cri/shared-runtime.ts';
 import { HollowNetwork } from './hollow/hollow-network.ts';
 import { createHollowParts } from './hollow/hollow-parts.ts';
@@ -25,6 +29,7 @@ import { ProcessImages } from './process/process-images.ts';
 import { ProcessPodSetup } from './process/process-pod-setup.ts';
 import { ProcessRuntime } from './process/process-runtime.ts';
 import { repairRecords } from './process/record-repair.ts';
+import { measuredRuntime } from './runtime-metrics.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 import type { ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
 import { VolumeAccess } from '../volume/access/volume-access.ts';
@@ -46,6 +51,7 @@ export interface OpenRuntimeOptions extends SharedRuntimeOptions, SharedHostOpti
   readonly linux?: { readonly cgroups?: CgroupPolicy };
   /** For the `remote` runtime: called whenever it has become ready. */
   readonly onReady?: () => void;
+  readonly metrics?: KubeletMetrics | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -85,8 +91,9 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
       const dir = join(options.rootDir, 'runtime');
       const access = new VolumeAccess(options);
       const runtime = new ProcessRuntime({ ...options, dir, network, access });
+      const measured = measuredRuntime(runtime, options.metrics);
       return {
-        runtime,
+        runtime: measured,
         isolates: false,
         available: Promise.resolve(),
         features: () => ({ handlers: [] }),
@@ -103,7 +110,7 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
         createParts: (dependencies) =>
           createHostParts(
             {
-              runtime,
+              runtime: measured,
               access,
               isolates: false,
               relistMs: 10_000,
@@ -151,7 +158,7 @@ function networkNotReady(network: PodNetwork): string | undefined {
 }
 
 function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
-  const client = new CriClient(options.containerRuntimeEndpoint);
+  const client = new CriClient(options.containerRuntimeEndpoint, options.metrics);
   let driver: CgroupDriver | undefined;
   const readDriver = cgroupDriverReader(client, options.linux?.cgroups?.driver);
   const refreshDriver = async (): Promise<void> => {
@@ -200,6 +207,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
         root: dependencies.linux.cgroupRoot,
         runtimeDriver: () => driver,
         pods: () => dependencies.workers().active.map(({ pod }) => pod),
+        metrics: options.metrics,
         logger: options.logger,
       });
       const parts = createHostParts(
@@ -232,7 +240,10 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
         options,
         dependencies,
       );
-      return withCgroups(parts, cgroups, clock);
+      const sources = { cgroups, sandboxImage: sandboxImageReader(client), clock };
+      const sample = async () =>
+        await sampleCgroups(dependencies.workers().active, { ...sources, stats: new CgroupStats() });
+      return { ...withCgroups(parts, cgroups, clock), ...(cgroups.perQos && { sampleCgroups: sample }) };
     },
   };
 }

@@ -3,12 +3,14 @@ import type { Client, Lister } from '@naru/client';
 import type { Environment } from '@naru/component';
 import type { Registry } from 'prom-client';
 import type { DeviceManager } from '../devices/device-manager.ts';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import type { FindContainerLog } from '../log/container-log.ts';
 import type { DetailsReader } from '../node/details-reader.ts';
 import type { EvictionManagerOptions } from '../node/eviction-manager.ts';
 import type { UsageSource } from '../node/usage-reader.ts';
 import type { SharedObjects } from '../object-cache.ts';
 import type { DirectApiAccess } from '../plan/api-endpoint.ts';
+import type { CadvisorSample } from '../plan/cadvisor-metrics.ts';
 import type { Machine } from '../plan/node-status.ts';
 import type { PodParts } from '../pod/create-pod-workers.ts';
 import type { LinuxPodsOptions } from '../pod/linux-pods.ts';
@@ -22,11 +24,13 @@ import type { VolumeManager } from '../volume/volume-manager.ts';
 export interface RuntimeParts extends AsyncDisposable {
   readonly machine: () => Machine;
   readonly pods: PodParts;
-  readonly volumes: Pick<VolumeManager, 'inUse' | 'claimUsage'>;
+  readonly volumes: Pick<VolumeManager, 'inUse' | 'states' | 'claimUsage'>;
   readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
   readonly usage: UsageSource;
   /** Network, file system and process statistics. Absent if pods use none of the machine's resources. */
   readonly details?: Pick<DetailsReader, 'read'>;
+  /** Reads the samples of /metrics/cadvisor. Absent if pods have no cgroups; `usage` then provides them. */
+  readonly sampleCgroups?: () => Promise<readonly CadvisorSample[]>;
   /** The series of /metrics/probes. Absent if no probes run. */
   readonly probeRegistry?: Registry;
   readonly streamTargets: StreamTargets;
@@ -44,6 +48,7 @@ export interface RuntimeParts extends AsyncDisposable {
 export interface PartsDependencies extends Omit<Environment, 'uuid'> {
   readonly client: Client;
   readonly recorder: PodRecorder;
+  readonly metrics?: KubeletMetrics | undefined;
   /** Set if hollow kubelets share their watches. */
   readonly sharedObjects?: SharedObjects | undefined;
   /** Call it while creating the parts. A runtime that does not need Services saves their watch. */

@@ -8,7 +8,6 @@ import {
   clientCertificateOptions,
   defaultTlsPolicy,
   handleClientError,
-  healthMetricsOf,
   keepParsingWhilePaused,
   pingChecks,
   refusePlainHttp,
@@ -22,14 +21,13 @@ import {
   messageOf,
 } from '@naru/component';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
-import type { Registry } from 'prom-client';
 import type { ContainerLog } from '../log/container-log.ts';
 import { readLog } from '../log/log-reader.ts';
 import { statsSummary } from '../plan/stats-summary.ts';
-import { cadvisorMetrics, resourceMetrics } from '../plan/usage.ts';
 import { queryOf, serveStreams } from '../streaming/streaming.ts';
 import { parseLogQuery, type LogQuery } from './log-query.ts';
 import type { NodeApi } from './node-api.ts';
+import { serveMetrics } from './serve-metrics.ts';
 import { serveSystemLogs } from './system-logs.ts';
 
 /** The limit on a request's URL and headers, as upstream. The URL of an exec request contains the whole command. */
@@ -104,17 +102,8 @@ export class KubeletServer implements AsyncDisposable {
       metadata: {},
       items: nodeOf(raw).pods(),
     }));
-    const serveMetrics = (path: string, registryOf: (node: NodeApi) => Registry): void => {
-      this.#app.get(path, async ({ raw }, reply) => {
-        const registry = registryOf(nodeOf(raw));
-        void reply.type(registry.contentType);
-        return await registry.metrics();
-      });
-    };
-    serveMetrics('/metrics', ({ registry }) => registry);
-    serveMetrics('/metrics/probes', ({ probeRegistry }) => probeRegistry);
-    serveMetrics('/metrics/slis', ({ registry }) => healthMetricsOf(registry).registry);
-    this.#serveUsage();
+    serveMetrics(this.#app, nodeOf);
+    this.#serveSummary();
     this.#serveLocalVolumes();
     if (options.enablesDebugging === false) this.#refuseDebugging();
     else this.#serveDebugging();
@@ -137,16 +126,8 @@ export class KubeletServer implements AsyncDisposable {
     serveStreams(this.#app, { targets: (request) => this.#nodeOf(request).streamTargets, stop: this.#stop.signal });
   }
 
-  #serveUsage(): void {
+  #serveSummary(): void {
     const nodeOf = this.#nodeOf;
-    const serveText = (path: string, write: (node: NodeApi) => Promise<string>): void => {
-      this.#app.get(path, async ({ raw }, reply) => {
-        void reply.type('text/plain; version=0.0.4; charset=utf-8');
-        return await write(nodeOf(raw));
-      });
-    };
-    serveText('/metrics/resource', async ({ usage }) => resourceMetrics(await usage()));
-    serveText('/metrics/cadvisor', async ({ usage, machine }) => cadvisorMetrics(await usage(), machine()));
     this.#app.route({
       method: 'GET',
       url: '/stats/summary',

@@ -1,6 +1,7 @@
 import type { Pod } from '@naru/api';
 import type { Registry } from 'prom-client';
 import type { FindContainerLog } from '../log/container-log.ts';
+import type { CadvisorSample } from '../plan/cadvisor-metrics.ts';
 import type { Machine } from '../plan/node-status.ts';
 import type { Details } from '../plan/stats-summary.ts';
 import type { Usage } from '../plan/usage.ts';
@@ -20,6 +21,7 @@ export interface NodeApi {
   readonly usage: (wanted?: { readonly withClaims: boolean }) => Promise<Usage>;
   /** Reads the rest of /stats/summary. */
   readonly details: () => Promise<Details | undefined>;
+  readonly cadvisorSamples: () => Promise<readonly CadvisorSample[]>;
   readonly machine: () => Machine;
   readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
   /** Finds a container's log file, or resolves with an HTTP error status and message. */

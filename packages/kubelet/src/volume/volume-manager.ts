@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { claimNameOf, type Node, type Pod, type Stored, type Volume } from '@naru/api';
 import { messageOf } from '@naru/component';
 import { removeTree } from '@naru/node';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import { CsiPlugin, type CsiPluginOptions } from './csi/csi-plugin.ts';
 import type { LocalVolumes } from './local-volumes.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
@@ -17,6 +18,7 @@ import type { NodePaths } from './node-paths.ts';
 import { paced } from './paced.ts';
 import { ProjectedFiles } from './projected-files.ts';
 import { ServiceAccountTokens } from './service-account-token.ts';
+import { measureOperation, volumeStates, type VolumeState } from './volume-metrics.ts';
 import { applyFsGroup, fsGroupOf } from './volume-ownership.ts';
 import { ActualState, runStep } from './volume-plugin.ts';
 import { VolumeReconciler } from './volume-reconciler.ts';
@@ -53,7 +55,13 @@ interface VolumeManagerOptions extends Omit<CsiPluginOptions, 'actual' | 'tokens
   readonly nodePaths?: NodePaths | undefined;
   /** Called when one of the pod's volumes has been mounted or unmounted in the background. */
   readonly onChange: (podUid: string) => void;
+  readonly metrics?: KubeletMetrics | undefined;
   readonly signal: AbortSignal;
+}
+
+interface DirectVolume {
+  readonly plugin: string;
+  isMounted: boolean;
 }
 
 interface SetUpOptions {
@@ -69,6 +77,8 @@ export class VolumeManager {
   readonly #reconciler: VolumeReconciler;
   /** By pod uid: the paths from the last complete `setUp`. */
   readonly #paths = new Map<string, ReadonlyMap<string, string>>();
+  /** The volumes that the reconciler does not handle, by pod uid and name. */
+  readonly #direct = new Map<string, Map<string, DirectVolume>>();
 
   constructor(options: VolumeManagerOptions) {
     this.#options = options;
@@ -97,6 +107,13 @@ export class VolumeManager {
   /** The volumes that must stay attached to this node: a Node's `status.volumesInUse`. */
   get inUse(): readonly string[] {
     return this.#reconciler.inUse;
+  }
+
+  get states(): readonly VolumeState[] {
+    const direct = [...this.#direct.values()].flatMap((volumes) => [...volumes.values()]);
+    const desired = direct.map(({ plugin }) => plugin);
+    const mounted = direct.filter(({ isMounted }) => isMounted).map(({ plugin }) => plugin);
+    return [...volumeStates(desired, mounted), ...this.#reconciler.states];
   }
 
   /**
@@ -189,9 +206,15 @@ export class VolumeManager {
     this.#tokens.forget(podUid);
     this.#paths.delete(podUid);
     // Unmount subPaths first, since they keep their volumes busy. CSI volumes are unmounted only by their drivers.
-    const own = ownKinds.map((kind) => this.#kindDirectory(podUid, kind));
-    for (const directory of [join(this.#options.podsDir, podUid, 'volume-subpaths'), ...own])
-      if (existsSync(directory)) await this.#options.access.unmount(directory);
+    const { access, podsDir, metrics } = this.#options;
+    const subPaths = join(podsDir, podUid, 'volume-subpaths');
+    if (existsSync(subPaths)) await access.unmount(subPaths);
+    for (const kind of ownKinds) {
+      const [directory, plugin] = [this.#kindDirectory(podUid, kind), `kubernetes.io/${pluginNames[kind]}`];
+      if (existsSync(directory))
+        await measureOperation(metrics, 'volume_unmount', plugin, async () => await access.unmount(directory));
+    }
+    this.#direct.delete(podUid);
     await this.#reconciler.release(podUid, options);
   }
 
@@ -204,15 +227,26 @@ export class VolumeManager {
     if (known !== undefined && (hostPath ?? volume.emptyDir) !== undefined) return known;
     const { access, nodePaths } = this.#options;
     if (hostPath !== undefined)
-      return await runStep('MountVolume.SetUp', name, async () => await setUpHostPath(access, hostPath, nodePaths));
+      return await this.#mount(uid, name, 'host-path', async () => await setUpHostPath(access, hostPath, nodePaths));
     const kind = ownKindOf(volume);
     if (kind === undefined) throw unresolvedError(name, noPluginError(name));
     const directory = join(this.#kindDirectory(uid, kind), name);
-    await runStep('MountVolume.SetUp', name, async () => {
+    await this.#mount(uid, name, pluginNames[kind], async () => {
       if (kind === 'emptyDir') await this.#setUpEmptyDir(facts, volume, { ...options, directory });
       else await this.#writeFiles(facts, volume, { ...options, directory });
     });
     return directory;
+  }
+
+  /** Runs a volume's setup, and records it for the metrics. */
+  async #mount<T>(podUid: string, name: string, pluginName: string, setUp: () => Promise<T>): Promise<T> {
+    const volumes = this.#direct.get(podUid) ?? new Map<string, DirectVolume>();
+    const volume = volumes.get(name) ?? { plugin: `kubernetes.io/${pluginName}`, isMounted: false };
+    this.#direct.set(podUid, volumes.set(name, volume));
+    const step = async (): Promise<T> => await runStep('MountVolume.SetUp', name, setUp);
+    const result = await measureOperation(this.#options.metrics, 'volume_mount', volume.plugin, step);
+    volume.isMounted = true;
+    return result;
   }
 
   async #setUpEmptyDir(

@@ -1,8 +1,17 @@
 import type { Pod, Stored, Volume } from '@naru/api';
 import { backoffMs, messageOf, type Cancel, type Clock, type Logger } from '@naru/component';
+import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import { planVolumeOperations, type DesiredVolumeFacts, type VolumeOperation } from '../plan/volume-operations.ts';
 import type { FileSystemUsage } from './file-system-usage.ts';
-import { VolumeError, type ActualState, type Device, type Mount, type Mounter } from './volume-plugin.ts';
+import { measureOperation, pluginOf, volumeStates, type VolumeState } from './volume-metrics.ts';
+import {
+  VolumeError,
+  type ActualState,
+  type Device,
+  type Mount,
+  type Mounter,
+  type MountRequest,
+} from './volume-plugin.ts';
 
 /** The retry backoff of each operation. The initial delay is upstream's. */
 const retry = { baseMs: 500, maxMs: 60_000 };
@@ -21,6 +30,7 @@ interface VolumeReconcilerOptions {
   /** Called when the value of `inUse` changes. */
   readonly onInUseChange: () => void;
   readonly warn: (pod: Stored<Pod>, reason: string, message: string) => void;
+  readonly metrics?: KubeletMetrics | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
@@ -91,6 +101,14 @@ export class VolumeReconciler {
     const wanted = this.#volumes().flatMap(({ mounter }) => mounter ?? []);
     const attachable = [...wanted, ...this.#options.actual.devices.values()].filter((each) => each.isAttachable);
     return [...new Set(attachable.map(({ uniqueName }) => uniqueName))].toSorted();
+  }
+
+  /** As upstream, a claim is desired only once it is resolved. */
+  get states(): readonly VolumeState[] {
+    const desired = this.#volumes().filter(({ uniqueName }) => uniqueName !== undefined);
+    const leftOver = [...this.#options.actual.mounts.values()].filter(({ podUid }) => !this.#desired.has(podUid));
+    const mounted = [...desired.filter(({ path }) => path !== undefined), ...leftOver];
+    return volumeStates(desired.map(pluginOf), mounted.map(pluginOf));
   }
 
   /** Adds a pod's volumes to the desired state until `release` is called. A pod's volumes never change. */
@@ -234,14 +252,24 @@ export class VolumeReconciler {
   }
 
   async #execute(operation: Operation): Promise<void> {
-    const { actual, resolve, onChange, warn, clock } = this.#options;
+    const { actual, resolve, onChange, warn, metrics, clock } = this.#options;
     if (operation.type === 'unstage') {
-      await operation.device.unstage();
+      await measureOperation(
+        metrics,
+        'unmount_device',
+        pluginOf(operation.device),
+        async () => await operation.device.unstage(),
+      );
       actual.devices.delete(operation.device.uniqueName);
       return;
     }
     if (operation.type === 'unmount') {
-      await operation.mount.unmount();
+      await measureOperation(
+        metrics,
+        'volume_unmount',
+        pluginOf(operation.mount),
+        async () => await operation.mount.unmount(),
+      );
       actual.mounts.delete(operation.mount.directory);
       onChange(operation.mount.podUid);
       return;
@@ -258,13 +286,14 @@ export class VolumeReconciler {
       return;
     }
     const isRemount = volume.path !== undefined;
-    volume.path = await volume.mounter.mount({
-      pod,
-      isRunning,
-      isRemount,
-      signal,
-      warn: (...event) => warn(pod, ...event),
-    });
+    const { mounter } = volume;
+    const request: MountRequest = { pod, isRunning, isRemount, signal, warn: (...event) => warn(pod, ...event) };
+    volume.path = await measureOperation(
+      metrics,
+      'volume_mount',
+      pluginOf(mounter),
+      async () => await mounter.mount(request),
+    );
     volume.next = 'nothing';
     if (volume.mounter.isRefreshed) volume.refreshAt = clock.monotonic() + REFRESH_MS;
     if (!isRemount) onChange(volume.podUid);

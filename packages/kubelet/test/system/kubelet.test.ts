@@ -208,7 +208,11 @@ await t.test('a pod’s CPU and memory usage is reported in the summary and in m
   t.match(resource, /^node_memory_working_set_bytes \d+ \d{13}$/mu);
   t.equal(await ask('/healthz'), 'ok');
   t.match(await ask('/metrics/slis'), /^kubernetes_healthcheck\{name="ping",type="healthz"\} 1$/mu);
-  t.match(await ask('/metrics/cadvisor'), /^machine_cpu_cores \d+$/mu);
+  const cadvisor = await ask('/metrics/cadvisor');
+  t.match(cadvisor, /^machine_cpu_cores \d+$/mu);
+  t.match(cadvisor, /^container_memory_rss\{container="main",.*pod="busy"\} \d{8,9} \d{13}$/mu);
+  t.equal(cadvisor.includes('container_network_'), false, 'a process has no network of its own');
+  t.match(await ask('/metrics'), /^kubelet_runtime_operations_total\{operation_type="run_podsandbox"\} [1-9]/mu);
   await remove('busy', 0);
   await gone('busy');
   await eventually(async () => (await summaryOf('busy')) === undefined);

@@ -109,7 +109,7 @@ export function createHollowParts(
       devices: undefined,
       syncPolicy,
     },
-    volumes: { inUse: [], claimUsage: async () => [] },
+    volumes: { inUse: [], states: [], claimUsage: async () => [] },
     localVolumes: hollowLocalVolumes(rootDir),
     usage: declaredUsage(clock),
     streamTargets: new HollowStreamTargets({ runtime, find: (namespace, name) => workers().find(namespace, name) }),
