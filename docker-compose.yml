@@ -3,13 +3,20 @@
 # A service only names its role. Its flags come from packages/naru/src/spec/topology.ts, as with `naru up`; the environment
 # variable FLAGS adds more. Node containers are privileged; with docker-compose.processes.yml they are not.
 
-# As --disable and --cni of `naru up`. See docs/guides/add-ons.md.
-x-addons: &addons
+# Each variable is the flag of `naru up` with that name. `npm run docs` generates these two lists.
+x-options: &options
+  NARU_TLS_SAN: ${NARU_TLS_SAN:-}
   NARU_DISABLE: ${NARU_DISABLE:-}
   NARU_CNI: ${NARU_CNI:-bridge}
+  NARU_NODE_CAPACITY: ${NARU_NODE_CAPACITY:-}
+  NARU_LEGACY_TOKENS: ${NARU_LEGACY_TOKENS:-}
+  NARU_CERTIFICATE_VALIDITY_PERIOD: ${NARU_CERTIFICATE_VALIDITY_PERIOD:-}
+
+x-ingress-options: &ingress-options
+  NARU_INGRESS_PROXY: ${NARU_INGRESS_PROXY:-built-in}
 
 x-base: &base
-  environment: *addons
+  environment: *options
   image: naru
   pull_policy: never # Built by the service `naru`.
   entrypoint: [/opt/naru/scripts/service.sh]
@@ -43,7 +50,7 @@ x-routed: &routed
 # Nodes stop first, while their pods still have the API, the controllers and DNS. Pods get this time minus 30 s.
 x-stop-timeout: &stop-timeout
   stop_grace_period: ${NARU_STOP_TIMEOUT:-150}s
-  environment: { <<: *addons, NARU_STOP_TIMEOUT: '${NARU_STOP_TIMEOUT:-150}' }
+  environment: { <<: *options, NARU_STOP_TIMEOUT: '${NARU_STOP_TIMEOUT:-150}' }
 
 x-node: &node
   <<: [*stop-timeout, *service]
@@ -67,8 +74,7 @@ x-node: &node
 
 # Ports on localhost. A changed API port also moves the others, to 16448, 16449 and 16470, so that two clusters can run side by side.
 x-ports: &ports
-  <<: *addons
-  NARU_INGRESS_PROXY: ${NARU_INGRESS_PROXY:-} # nginx or haproxy, as --ingress-proxy of `naru up`.
+  <<: [*options, *ingress-options]
   NARU_API_PORT: ${NARU_API_PORT:-6443}
   NARU_HTTP_PORT: ${NARU_HTTP_PORT:-${NARU_API_PORT:+1}6448}
   NARU_HTTPS_PORT: ${NARU_HTTPS_PORT:-${NARU_API_PORT:+1}6449}

@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { componentMain } from '@naru/testkit';
 import { components } from '@naru/bundler';
+import { composeRows, variableOf } from '../packages/naru/src/spec/option-rows.ts';
+import { composeFile, composePaths } from './compose-variables.ts';
 
 const root = join(import.meta.dirname, '..');
 
@@ -63,10 +65,17 @@ Arguments and flags may come in any order. A flag is written \`--name value\` or
 | \`duration\` | A Go duration, such as \`300ms\` or \`1m30s\`; a bare number is milliseconds                             |
 | \`list\`     | Comma-separated values, each of which may be in double quotes; repeating the flag adds to the list   |
 
+## Compose variables
+
+With [Docker Compose](../guides/compose.md), these variables take the place of flags of \`naru up\`:
+
+${composeRows.map((row) => `- \`${variableOf(row)}\`: \`--${row.flag}\``).join('\n')}
+
 ${sections.join('\n')}`;
 }
 
 if (process.argv[1] === import.meta.filename) {
   await writeFile(flagsDocPath, await flagsDoc());
   await writeFile(cliDocPath, await cliDoc());
+  for (const path of composePaths) await writeFile(path, await composeFile(path));
 }

@@ -59,7 +59,7 @@ esac
 
 record() { echo "$2" > "/naru/$1.new" && sync "/naru/$1.new" && mv "/naru/$1.new" "/naru/$1"; }
 record compose-ip-family "$family" && record compose-cni "$cni" && record compose-nodes "$nodes" || exit 1
-[ -z "$NARU_DISABLE$NARU_INGRESS_PROXY" ] || naru service preflight || exit 1
+naru service preflight || exit 1
 
 # The service `naru` holds this lock: then the ports are its own. Docker's error for a port in use does not name the variable.
 if [ -e /naru/running ] && ! flock --nonblock /naru/running true; then exit 0; fi

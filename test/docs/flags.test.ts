@@ -3,6 +3,7 @@ import t from '@naru/testkit/tap';
 import { componentMain, runProgram } from '@naru/testkit';
 import { components } from '@naru/bundler';
 import { commandHelp, commands, usage } from '../../packages/naru/src/cli/dispatch.ts';
+import { composeFile, composePaths } from '../../scripts/compose-variables.ts';
 import { cliDocPath, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
 
 /** Flags that envtest and kubeadm pass. */
@@ -37,4 +38,9 @@ await t.test('docs/reference/cli.md has the help of every naru command', async (
   const blocks = (await readFile(cliDocPath, 'utf8')).match(/(?<=^```text\n).*?(?=\n```$)/gmsu);
   const helps = [usage(), ...commands.values().map((each) => commandHelp(each))].map((each) => each.trimEnd());
   t.strictSame(blocks, helps, 'to update it: npm run docs');
+});
+
+await t.test('the Compose files have the variable of every option', async (t) => {
+  for (const path of composePaths)
+    t.equal(await readFile(path, 'utf8'), await composeFile(path), 'to update it: npm run docs');
 });

@@ -77,7 +77,7 @@ await t.test('nodes that swap their addresses, as recreated ones may, are reacha
 });
 
 await t.test('NARU_DISABLE removes the add-ons of a running cluster, and nodes keep a resolver', async (t) => {
-  t.match(await preflight('NARU_DISABLE=traefik'), /"traefik" must be one of/u);
+  t.match(await preflight('NARU_DISABLE=traefik'), /"traefik" .* must be one of/u);
   await up(`NARU_DISABLE=${Object.keys(addonRoles).join()} docker compose up --detach --wait`);
   t.same(await lines('kubectl get services,ingressclasses,storageclasses -A -o name'), ['service/kubernetes']);
   t.notMatch(await type('kubectl get clusterroles,apiservices -o name'), /metrics|ingress|cluster-dns/u);

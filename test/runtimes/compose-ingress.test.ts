@@ -24,7 +24,7 @@ const nativeAnswer = async (name: string, curlArgs: string): Promise<string> =>
 await t.test('an unknown proxy is refused before anything starts', async (t) => {
   t.match(
     await failure('NARU_INGRESS_PROXY=envoy docker compose run --rm -T preflight < /dev/null'),
-    /NARU_INGRESS_PROXY: "envoy" must be one of/u,
+    /NARU_INGRESS_PROXY: invalid argument "envoy" .* must be one of/u,
   );
 });
 

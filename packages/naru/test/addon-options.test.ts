@@ -58,5 +58,5 @@ await t.test('NARU_DISABLE removes the services from the topology of Compose', a
     roles('').filter((each) => !remaining.includes(each)),
     ['cluster-dns', 'ingress'],
   );
-  t.throws(() => roles('coredns'), /NARU_DISABLE: "coredns" must be one of/u);
+  t.throws(() => roles('coredns'), /NARU_DISABLE: invalid argument "coredns" .* must be one of/u);
 });

@@ -11,6 +11,7 @@ import { followStopLimits } from '../src/base/stop-signals.ts';
 import { componentEnvironment } from '../src/process/component-command.ts';
 import { describeCompose, nodeNames, type ComposeNodes } from '../src/spec/compose-cluster.ts';
 import { files } from '../src/spec/data-dir-layout.ts';
+import { composeRows, isForNodes, variableOf } from '../src/spec/option-rows.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { portOffsets } from '../src/spec/ports.ts';
 import type { ProcessSpec } from '../src/spec/process-spec.ts';
@@ -100,12 +101,8 @@ await t.test('each port is published under its own number by default, and prefli
   // Compose expands variables as a shell does.
   const expand = async (text: string): Promise<string> =>
     (await promisify(execFile)('/bin/sh', ['-c', `printf %s "${text}"`], { env: {} })).stdout;
-  const {
-    NARU_DISABLE: _addons,
-    NARU_CNI: _cni,
-    NARU_INGRESS_PROXY: _proxy,
-    ...variables
-  } = base['preflight']?.environment ?? {};
+  const variables = { ...base['preflight']?.environment };
+  for (const row of composeRows) delete variables[variableOf(row)];
   const ports = base['naru']?.ports ?? [];
   const targets = ports.map((each) => each.split(':').at(-1));
   t.strictSame(await Promise.all(Object.values(variables).map(expand)), targets);
@@ -179,3 +176,17 @@ await t.test("a component's environment has only strings, as execve requires", a
   t.strictSame(new Set(Object.values(env).map((value) => typeof value)), new Set(['string']));
   t.notOk('NOTIFY_SOCKET' in env);
 });
+
+await t.test(
+  "an option's variable reaches the preflight check, and every service that runs its component",
+  async (t) => {
+    for (const row of composeRows) {
+      const own = compose('processes').processes.filter(({ role }) => row.passTo?.startsWith(`${role}.`));
+      for (const name of ['preflight', 'pki', ...own.map(({ name }) => name), ...(isForNodes(row) ? nodeNames : [])])
+        t.ok(
+          variableOf(row) in { ...base[name]?.environment, ...overrides[name]?.environment },
+          `${name}: ${row.flag}`,
+        );
+    }
+  },
+);

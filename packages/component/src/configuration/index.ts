@@ -13,7 +13,7 @@ export {
 export { parseCsv, type CsvRecord } from './csv.ts';
 export { decodeText, EncodingError } from './decode-text.ts';
 export { decodeConfiguration, Fields } from './fields.ts';
-export { jsonSchema, type NamedSchema, type ValueOf } from './json-schema.ts';
+export { jsonSchema, type NamedSchema, type Schema, type ValueOf } from './json-schema.ts';
 export { fieldError, unsupportedValue, validate } from './validate.ts';
 export { decodeYaml, type DecodedYaml } from './yaml-decoder.ts';
 export { editYaml } from './yaml-editor.ts';

@@ -4,7 +4,7 @@ import type { WatchOptions } from '../daemon/follow-cluster.ts';
 import type { HostRuntimeRequest } from '../host/remote-runtime/runtime-checks.ts';
 import type { ClusterPkiOptions } from '../pki/cluster-pki.ts';
 import type { JoinOptions } from '../spec/joined-node.ts';
-import type { ChosenOptions } from '../spec/options.ts';
+import type { ChosenOptions, RowOptions } from '../spec/options.ts';
 import type { SnapshotOptions } from '../store/take-backup.ts';
 import type { ControlAction } from '../supervisor/control-server.ts';
 
@@ -33,7 +33,8 @@ export interface JoinRequest extends StartRequest {
   readonly caHash?: string | undefined;
   readonly controlPlane: boolean;
   readonly certificateKey?: string | undefined;
-  readonly ingressProxy?: string | undefined;
+  /** The given options of `joinOptionFlags`. */
+  readonly rowOptions: RowOptions;
   readonly nodeName?: string | undefined;
   /** The options that can change at each start. */
   readonly chosen: Partial<

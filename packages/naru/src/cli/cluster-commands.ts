@@ -1,9 +1,10 @@
 /** The commands that start, stop and show a cluster. */
-import { invalidArgument, UsageError, type FlagTable } from '@naru/component';
+import { UsageError, type FlagTable } from '@naru/component';
 import { valueOf } from '../base/command-line.ts';
 import { COMPACT } from '../process/compact-process.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
-import { optionFlags, optionTable, type ChosenOptions } from '../spec/options.ts';
+import { optionsOfFlags } from '../spec/option-rows.ts';
+import { optionFlags, type ChosenOptions } from '../spec/options.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { SUPERVISOR_LOG } from '../state/log-files.ts';
 import type { ControlAction } from '../supervisor/control-server.ts';
@@ -83,17 +84,8 @@ Examples:
   flags: upFlags,
   stopsPods: true,
   async run({ values, context: { cwd, line }, backend }) {
-    const byFlag: Readonly<Record<string, unknown>> = values;
-    const plain = optionTable.map(({ flag, option, check, savedSeparator }) => {
-      const value = byFlag[flag];
-      for (const each of [value].flat()) {
-        const problem = typeof each === 'string' && each !== '' ? check?.(each) : undefined;
-        if (problem !== undefined) throw invalidArgument(flag, each as string, problem);
-      }
-      return [option, Array.isArray(value) ? value.join(savedSeparator) : value];
-    });
+    const chosen = optionsOfFlags(values);
     const hostRuntime = parseHostRuntimeFlags(values, cwd);
-    const chosen = Object.fromEntries(plain) as ChosenOptions;
     const readOthers = async (): Promise<ChosenOptions> => ({
       ...(values.runtime === undefined && hostRuntime.endpoint !== undefined ? { runtime: 'remote' } : {}),
       etcd: parseEtcdFlags(values, cwd),

@@ -19,11 +19,12 @@ import { addressesOf, dockerHostAddress, ipv6Beside } from '../host/host-address
 import { copyLoadedImages } from '../host/images/copy-loaded-images.ts';
 import { relayDns } from '../host/network/dns-relay.ts';
 import { isDisabled } from '../spec/addons.ts';
-import { addonOptions, describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
+import { describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { HOST_NAME } from '../spec/host-name.ts';
 import { runDirOf } from '../spec/host-node.ts';
 import { containerdSocket } from '../spec/host-runtime.ts';
+import { isForNodes, joinRows, optionsOfFlags, optionsOfVariables, passedSettings } from '../spec/option-rows.ts';
 import { ANY_ADDRESS, DNS_PORT, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
 import { overrideFlags, toArgs } from '../spec/process-spec.ts';
 import { EVICTION_HARD, nodeLabels, type Topology } from '../spec/topology.ts';
@@ -54,9 +55,20 @@ async function runPki(topology: Topology, { flags: given, context, naru }: Servi
     'data-dir': DATA_DIR,
     server: topology.componentServer,
     'admin-server': `https://${LOOPBACK}:${context.env['NARU_API_PORT'] ?? apiserverPort}`,
-    hosts: [FRONT_SERVICE, 'apiserver', 'localhost', LOOPBACK, kubernetesServiceIp, ...advertised].join(','),
+    hosts: [
+      FRONT_SERVICE,
+      'apiserver',
+      'localhost',
+      LOOPBACK,
+      kubernetesServiceIp,
+      ...advertised,
+      options.tlsSans ?? [],
+    ]
+      .flat()
+      .join(','),
     kv: String(options.kv),
     'node-addresses': topology.nodeAddresses.join(','),
+    ...(options.certificateValidityMs && { 'certificate-validity-period': `${options.certificateValidityMs}ms` }),
     'keep-renewed': 'true',
   });
   return await naru(['pki', ...flags, ...given]);
@@ -109,9 +121,8 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
   // Pods cannot reach Docker's resolver. cluster-dns forwards to it, or else this process does.
   const [address = LOOPBACK] = addressesOf(ANY_ADDRESS);
   const host = (ipFamily === 'ipv6' && ipv6Beside(address)) || address;
-  await using relay = isDisabled('cluster-dns', addonOptions(context.env))
-    ? await relayDns({ host, port: DNS_PORT })
-    : undefined;
+  const options = { ...optionsOfVariables(context.env), ...optionsOfFlags(values) };
+  await using relay = isDisabled('cluster-dns', options) ? await relayDns({ host, port: DNS_PORT }) : undefined;
   await writeFile(RESOLV_CONF, `nameserver ${relay === undefined ? dnsServiceIp : host}\n`);
   // A node joins again to learn that its cluster has become dual-stack.
   const hasJoined = splitDualStack(saved?.network.podCidr).length >= familiesOf(ipFamily).length;
@@ -121,13 +132,17 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
     ...(values['node-labels'] === undefined && number !== undefined
       ? { 'node-labels': nodeLabels(Number(number)).join() }
       : {}),
-    'extra-config': [`kubelet.eviction-hard=${EVICTION_HARD}`, `kubelet.resolv-conf=${RESOLV_CONF}`].join(','),
+    'extra-config': [
+      `kubelet.eviction-hard=${EVICTION_HARD}`,
+      `kubelet.resolv-conf=${RESOLV_CONF}`,
+      ...passedSettings(options, joinRows.filter(isForNodes)),
+    ].join(','),
   });
   const images = containerdImages(name, containerdSocket(runDirOf(name)));
   await using _images = await serveImageSocket(SOCKET_DIR, images);
   const first = socketImages(SOCKET_DIR, nodeName(1));
   using _copies = name === first.node ? undefined : copyLoadedImages([first, images], context.print);
-  // The empty value drops the saved flags, so that FLAGS alone decides.
+  // The empty value drops the saved flags, so that the environment alone decides.
   return await naru(['join', ...credentials, '--extra-config=', ...defaults, ...flags]);
 }
 

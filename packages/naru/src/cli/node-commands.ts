@@ -5,8 +5,9 @@ import { wellKnownServiceIps } from '@naru/embedded/cluster-defaults';
 import type { Backend, JoinRequest } from '../backends/backend.ts';
 import { createToken, deleteToken, listTokens, type JoinableCluster } from '../backends/operations/tokens.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
+import { joinOptionFlags, optionsOfFlags } from '../spec/option-rows.ts';
 import { kindOf } from '../state/saved-options.ts';
-import { cniModes, ingressProxies } from '../spec/options.ts';
+import { cniModes } from '../spec/options.ts';
 import { command, dataDirFlag } from './command.ts';
 import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
 import { adoptFlag, hostRuntimeFlags, parseHostRuntimeFlags, parseStartFlags } from './start-flags.ts';
@@ -141,11 +142,7 @@ const joinFlags = {
     description:
       "With --control-plane, the key that decrypts the cluster's keys, as printed by `naru token create --control-plane`.",
   },
-  'ingress-proxy': {
-    type: 'string',
-    values: ingressProxies,
-    description: 'With --control-plane, as for `naru up`. (default that of the machine that created the token)',
-  },
+  ...joinOptionFlags,
   'node-name': { type: 'string', description: 'Name of the Node. (default the hostname)' },
   'node-ip': {
     type: 'string',
@@ -204,7 +201,7 @@ Without SERVER, the command starts the machine that has already joined from this
     return await cluster.join({
       ...parseStartFlags(values),
       ...role,
-      ingressProxy: values['ingress-proxy'],
+      rowOptions: optionsOfFlags(values),
       server,
       token,
       caHash,

@@ -1,8 +1,8 @@
 /** The placement of the cluster in docker-compose.yml. The services' flags come from `topology.ts`. */
-import { UsageError } from '@naru/component';
 import { LOOPBACK, nodeName, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
 import { containerNetwork, inClusterFamilies, primaryOf } from './container-network.ts';
-import { defaultOptions, optionFlags, type ClusterOptions } from './options.ts';
+import { optionsOfVariables } from './option-rows.ts';
+import { defaultOptions } from './options.ts';
 import { loopbackNetwork, routedNetwork, type Placement } from './placement.ts';
 import { ANY_ADDRESS, portOffsets } from './ports.ts';
 import type { ProcessSpec } from './process-spec.ts';
@@ -33,26 +33,8 @@ interface ComposeSettings {
   /** The same in IPv6, if the cluster has it. */
   readonly ipv6Address?: string | undefined;
   readonly ipFamily?: IpFamilyMode | undefined;
-  /** The container's environment, which names the published ports and the disabled add-ons. */
+  /** The container's environment, which names the published ports and the options. */
   readonly env?: NodeJS.ProcessEnv;
-}
-
-/** The options of NARU_DISABLE, NARU_CNI and NARU_INGRESS_PROXY. @throws UsageError for an unknown add-on or proxy */
-export function addonOptions(env: NodeJS.ProcessEnv): Pick<ClusterOptions, 'disabledAddons' | 'cni' | 'ingressProxy'> {
-  const names = env['NARU_DISABLE']?.match(/[^\s,]+/gu) ?? [];
-  for (const name of names) {
-    const problem = optionFlags.disable.check(name);
-    if (problem !== undefined) throw new UsageError(`NARU_DISABLE: ${JSON.stringify(name)} ${problem}`);
-  }
-  const ingressProxy = env['NARU_INGRESS_PROXY'] || undefined;
-  const { values } = optionFlags['ingress-proxy'];
-  if (ingressProxy !== undefined && !values.some((each) => each === ingressProxy))
-    throw new UsageError(`NARU_INGRESS_PROXY: ${JSON.stringify(ingressProxy)} must be one of ${values.join(', ')}`);
-  return {
-    ingressProxy,
-    disabledAddons: names.join() || undefined,
-    cni: env['NARU_CNI'] === 'none' ? 'none' : undefined,
-  };
 }
 
 /**
@@ -63,7 +45,15 @@ export function addonOptions(env: NodeJS.ProcessEnv): Pick<ClusterOptions, 'disa
 function composePlacement({ dataDir, nodes, address, ipv6Address, ipFamily, env = {} }: ComposeSettings): Placement {
   const { portBase, kv } = defaultOptions;
   const apiserverPort = portBase + portOffsets.apiserver;
-  const options = { dataDir, portBase, kv, apiservers: 1, listen: ANY_ADDRESS, egress: true, ...addonOptions(env) };
+  const options = {
+    ...optionsOfVariables(env),
+    dataDir,
+    portBase,
+    kv,
+    apiservers: 1,
+    listen: ANY_ADDRESS,
+    egress: true,
+  };
   const common = {
     pki: dataDir,
     apiserverPort,

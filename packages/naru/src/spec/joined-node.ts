@@ -5,10 +5,11 @@ import { files } from './data-dir-layout.ts';
 import { nodeIpsOf, resourcesOf, type ClusterNetwork } from './host-node.ts';
 import type { HostRuntime } from './host-runtime.ts';
 import { hostNodeSettings, nodeProcesses } from './node-processes.ts';
-import type { RegistryOptions } from './options.ts';
+import { passedSettings } from './option-rows.ts';
+import type { NodeOptions, RegistryOptions } from './options.ts';
 import { configure, withApiServers } from './process-spec.ts';
 
-export interface JoinOptions {
+export interface JoinOptions extends NodeOptions {
   /** An absolute path. Holds the node's credentials, logs, images and pods. */
   readonly dataDir: string;
   /** URL of the API server. */
@@ -65,6 +66,8 @@ export function describeJoinedNode(options: JoinOptions): JoinedNode {
   return {
     options,
     nodes: { kind: 'host', node },
-    processes: processes.map((spec) => configure(withApiServers(spec, dataDir), extraConfig)),
+    processes: processes
+      .map((spec) => configure(withApiServers(spec, dataDir), passedSettings(options)))
+      .map((spec) => configure(spec, extraConfig)),
   };
 }

@@ -18,11 +18,11 @@ import { canonicalHostPath, isSystemPath } from '@naru/node/host-paths';
 import type { LauncherSettings } from '../base/launcher-settings.ts';
 import type { HostRuntime } from './host-runtime.ts';
 import type { MachineList } from './machines.ts';
+import type { Role } from './process-spec.ts';
 
 export const containerRuntimes = ['process', 'hollow', 'containerd', 'remote'] as const;
 
 export const cniModes = ['bridge', 'none'] as const;
-export const ingressProxies = ['built-in', 'nginx', 'haproxy'] as const;
 
 type ContainerRuntime = (typeof containerRuntimes)[number];
 
@@ -67,14 +67,10 @@ export interface JoinedMachineOptions {
 }
 
 /** The address ranges of nodes that run images, as dual-stack lists. A family that is left out has the range of the port base. */
-export interface AddressRanges {
-  readonly podCidr?: string | undefined;
-  readonly serviceCidr?: string | undefined;
-  readonly loadBalancerCidr?: string | undefined;
-  readonly nodeCidr?: string | undefined;
-}
+export type AddressRanges = Pick<RowOptions, 'podCidr' | 'serviceCidr' | 'loadBalancerCidr' | 'nodeCidr'>;
 
-export interface ClusterOptions extends AddressRanges {
+/** An option that has a row in `optionFlags` appears here only to narrow its type. */
+export interface ClusterOptions extends RowOptions {
   /** An absolute path. Holds certificates, kubeconfigs, logs, the store's data and the nodes' state. */
   readonly dataDir: string;
   readonly portBase: number;
@@ -84,34 +80,16 @@ export interface ClusterOptions extends AddressRanges {
   readonly etcd?: EtcdOptions | undefined;
   /** The number of API servers. They share one port. */
   readonly apiservers: number;
-  /** Whether the components share one process. Requires one store member and one API server. */
-  readonly compact?: boolean | undefined;
   readonly nodes: number;
-  /** More hollow nodes, in the format of the kubelet's --hollow-nodes, separated by semicolons. */
-  readonly nodeGroups?: string | undefined;
   readonly runtime: ContainerRuntime;
   /** The IP families of pods and Services. In `dual`, IPv4 is the primary one. Default: `ipv4`. */
   readonly ipFamily?: 'ipv4' | 'ipv6' | 'dual' | undefined;
   /** In a cluster with IPv6, this host's IPv6 address on the network of `listen`. It is detected at each start. */
   readonly listenIpv6?: string | undefined;
-  /** An additional host address on which the API, the ingress and NodePorts are served; 0.0.0.0 for all addresses. */
-  readonly listen?: string | undefined;
-  /** More names and addresses for the API server's certificate, separated by commas. */
-  readonly tlsSans?: string | undefined;
   /** Whether hosts on the network of the `listen` address may join as nodes. */
   readonly joinable?: boolean | undefined;
-  /** LAN addresses for LoadBalancer Services: ranges, separated by commas, each a CIDR or `FIRST-LAST`. */
-  readonly loadBalancerPool?: string | undefined;
-  /** Whether container nodes can reach external networks through NAT. */
-  readonly egress?: boolean | undefined;
-  /** The built-in add-ons that do not run, separated by commas. */
-  readonly disabledAddons?: string | undefined;
-  /** The proxy that carries this machine's ingress traffic. Default: `built-in`. */
-  readonly ingressProxy?: string | undefined;
   /** With `none`, the user's network plugin connects the pods. Default: `bridge`. */
   readonly cni?: 'bridge' | 'none' | undefined;
-  /** The hostPath directories of which each container node has its own, separated by commas. */
-  readonly privateHostPaths?: string | undefined;
   readonly registries?: RegistryOptions | undefined;
   /**
    * Set if container nodes run without root, in a user namespace. `cgroups` is decided at each start: a new scope of the user's
@@ -120,12 +98,6 @@ export interface ClusterOptions extends AddressRanges {
   readonly rootless?: { readonly cgroups: 'systemd' | 'current' | 'none' } | undefined;
   /** Set if `runtime` is `remote`. */
   readonly hostRuntime?: HostRuntime | undefined;
-  /** The capacity that each Node reports, in the format of the kubelet's --node-capacity. */
-  readonly nodeCapacity?: string | undefined;
-  /** Whether ServiceAccounts get Secrets with tokens, as before Kubernetes 1.24. */
-  readonly legacyTokens?: boolean | undefined;
-  /** The validity period of all certificates except the CAs. Default: a year. */
-  readonly certificateValidityMs?: number | undefined;
   readonly backups?: BackupOptions | undefined;
   /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
@@ -171,8 +143,20 @@ export function backupSettings({
 const isCertificateName = (value: string): boolean =>
   isIP(value) !== 0 || [isDns1123Subdomain, isWildcardDns1123Subdomain].some((rule) => rule(value).length === 0);
 
+/** A list is saved as one text, and a duration in milliseconds. */
+type SavedTypes = { string: string; list: string; integer: number; duration: number; boolean: boolean };
+
 interface OptionFlag {
-  readonly option: keyof ChosenOptions;
+  /** The field of `ClusterOptions` and of the saved file. */
+  readonly option: string;
+  readonly type: keyof SavedTypes;
+  readonly values?: readonly string[];
+  /** The value that means the same as none, and is not saved. */
+  readonly defaultValue?: string;
+  /** The component flag that gets the value. `naru join` and Compose then have the option too. */
+  readonly passTo?: `${Exclude<Role, 'containerd'>}.${string}`;
+  /** Compose has a variable for the option, although it has no `passTo`. */
+  readonly hasVariable?: true;
   /** The separator of the saved elements of a list. Default: a comma. */
   readonly savedSeparator?: string;
   /** The option cannot be changed after the cluster is created. */
@@ -183,7 +167,7 @@ interface OptionFlag {
   readonly check?: (value: string) => string | undefined;
 }
 
-/** The flags of `naru up` that set one option each. Parsing, saving and the report of changes derive from this table. */
+/** The flags of `naru up` that set one option each. See "Add an option" in CONTRIBUTING.md. */
 export const optionFlags = {
   nodes: {
     option: 'nodes',
@@ -245,6 +229,7 @@ export const optionFlags = {
   },
   'ip-family': {
     option: 'ipFamily',
+    defaultValue: 'ipv4',
     isShared: true,
     type: 'string',
     values: ipFamilyModes,
@@ -285,6 +270,7 @@ export const optionFlags = {
   },
   'tls-san': {
     option: 'tlsSans',
+    hasVariable: true,
     isShared: true,
     type: 'list',
     check: (value) => (isCertificateName(value) ? undefined : 'must be a lowercase DNS name or an IP address'),
@@ -305,6 +291,7 @@ export const optionFlags = {
   },
   disable: {
     option: 'disabledAddons',
+    passTo: 'apiserver.disable-addons',
     isShared: true,
     type: 'list',
     suggestions: Object.keys(addonRoles),
@@ -313,6 +300,8 @@ export const optionFlags = {
   },
   cni: {
     option: 'cni',
+    defaultValue: 'bridge',
+    hasVariable: true,
     isShared: true,
     type: 'string',
     values: cniModes,
@@ -321,8 +310,10 @@ export const optionFlags = {
   },
   'ingress-proxy': {
     option: 'ingressProxy',
+    passTo: 'ingress.proxy',
+    defaultValue: 'built-in',
     type: 'string',
-    values: ingressProxies,
+    values: ['built-in', 'nginx', 'haproxy'],
     description:
       'Proxy that carries the traffic of Ingresses and Gateways. nginx and haproxy are faster, and must be installed. (default built-in)',
   },
@@ -338,17 +329,20 @@ export const optionFlags = {
   },
   'node-capacity': {
     option: 'nodeCapacity',
+    passTo: 'kubelet.node-capacity',
     type: 'list',
     description: 'Capacity that each node reports, for example cpu=4,memory=8Gi,pods=110.',
   },
   'legacy-tokens': {
     option: 'legacyTokens',
+    hasVariable: true,
     isShared: true,
     type: 'boolean',
     description: 'Create a token Secret for each ServiceAccount, as Kubernetes did before 1.24.',
   },
   'certificate-validity-period': {
     option: 'certificateValidityMs',
+    hasVariable: true,
     isShared: true,
     type: 'duration',
     min: 30_000,
@@ -356,9 +350,17 @@ export const optionFlags = {
   },
 } as const satisfies Record<string, FlagDefinition & OptionFlag>;
 
-export const optionTable: readonly (OptionFlag & { readonly flag: string; readonly type: string })[] = Object.entries(
-  optionFlags,
-).map(([flag, definition]) => ({ flag, ...definition }));
+type Rows = typeof optionFlags;
+
+export type RowOptions = { readonly [R in Rows[keyof Rows] as R['option']]?: SavedTypes[R['type']] | undefined };
+
+type NodeRow = Extract<Rows[keyof Rows], { passTo: `${'kubelet' | 'kube-proxy'}.${string}` }>;
+
+export type NodeOptions = Pick<RowOptions, NodeRow['option']>;
+
+export type OptionRow = OptionFlag & { readonly flag: keyof Rows; readonly option: keyof RowOptions };
+
+export const optionTable = Object.entries(optionFlags).map(([flag, row]) => ({ flag, ...row }) as OptionRow);
 
 /** The options that a command line gives. An empty text removes an option. */
 export type ChosenOptions = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterOptions[K] | undefined };

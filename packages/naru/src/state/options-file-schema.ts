@@ -2,9 +2,8 @@
  * Schemas of cluster.json, node.json, machines.json, agreement.json, docker.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
  * readable.
  */
-import { jsonSchema } from '@naru/component/configuration';
-import { ipFamilyModes } from '@naru/embedded/cluster-defaults';
-import { cniModes, containerRuntimes, ingressProxies } from '../spec/options.ts';
+import { jsonSchema, type Schema } from '@naru/component/configuration';
+import { cniModes, containerRuntimes, optionTable, type ClusterOptions, type RowOptions } from '../spec/options.ts';
 
 const { array, boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
 
@@ -25,10 +24,17 @@ const hostRuntime = object(
 
 const ranges = { podCidr: string, serviceCidr: string, loadBalancerCidr: string, nodeCidr: string };
 
+const savedTypes = { string, list: string, integer: integer(), duration: number, boolean };
+
+const rowSchemas = Object.fromEntries(
+  optionTable.map(({ option, type, values }) => [option, values ? enumOf(values) : savedTypes[type]]),
+) as { readonly [K in keyof RowOptions]-?: Schema<NonNullable<ClusterOptions[K]>> };
+
 export const clusterFileSchema = named(
   'cluster-file',
   object(
     {
+      ...rowSchemas,
       dataDir: nonEmptyString,
       portBase: integer({ minimum: 0, maximum: 65_535 }),
       kv: integer({ minimum: 1 }),
@@ -37,31 +43,16 @@ export const clusterFileSchema = named(
         { required: ['servers'], additionalProperties: true },
       ),
       apiservers: integer({ minimum: 0 }),
-      compact: boolean,
       nodes: integer({ minimum: 0 }),
-      nodeGroups: string,
       runtime: enumOf(containerRuntimes),
-      ipFamily: enumOf(ipFamilyModes),
-      ...ranges,
-      listen: string,
       listenIpv6: string,
-      tlsSans: string,
       joinable: boolean,
-      loadBalancerPool: string,
-      egress: boolean,
-      cni: enumOf(cniModes),
-      privateHostPaths: string,
-      disabledAddons: string,
-      ingressProxy: enumOf(ingressProxies),
       registries,
       rootless: object(
         { cgroups: enumOf(['systemd', 'current', 'none'] as const) },
         { required: ['cgroups'], additionalProperties: true },
       ),
       hostRuntime,
-      nodeCapacity: string,
-      legacyTokens: boolean,
-      certificateValidityMs: number,
       backups: object(
         { intervalMs: integer({ minimum: 0 }), retention: integer({ minimum: 1 }), dir: nonEmptyString },
         { additionalProperties: true },
@@ -85,6 +76,7 @@ export const nodeFileSchema = named(
   'node-file',
   object(
     {
+      ...rowSchemas,
       dataDir: nonEmptyString,
       server: nonEmptyString,
       nodeName: nonEmptyString,

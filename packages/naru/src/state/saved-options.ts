@@ -8,6 +8,7 @@ import { files, optionsFiles, type DataDirKind } from '../spec/data-dir-layout.t
 import { mergeExtraConfig } from '../spec/extra-config.ts';
 import { describeJoinedNode, type JoinOptions } from '../spec/joined-node.ts';
 import type { MachineList } from '../spec/machines.ts';
+import { withoutDefaults } from '../spec/option-rows.ts';
 import { defaultOptions, optionTable, type ChosenOptions, type ClusterOptions } from '../spec/options.ts';
 import { describeCluster, type Topology } from '../spec/topology.ts';
 import { canChangeFamily } from '../spec/validate-options.ts';
@@ -91,13 +92,7 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
     extraConfig: mergeExtraConfig(made.extraConfig, chosen.extraConfig),
     launcher: chosen.launcher,
   } as ClusterOptions;
-  // The default has one spelling, so that control-plane machines agree.
-  const named = {
-    ...options,
-    ...(options.ipFamily === 'ipv4' && { ipFamily: undefined }),
-    ...(options.ingressProxy === 'built-in' && { ingressProxy: undefined }),
-    ...(options.cni === 'bridge' && { cni: undefined }),
-  };
+  const named = withoutDefaults(options);
   return named.listen ? named : { ...named, listen: undefined, joinable: undefined };
 }
 

@@ -32,6 +32,7 @@ import { mergeExtraConfig } from '../../spec/extra-config.ts';
 import { nodeIpsOf, runDirOf } from '../../spec/host-node.ts';
 import { describeJoinedNode, type JoinOptions } from '../../spec/joined-node.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
+import { isForNodes, joinRows, withoutDefaults } from '../../spec/option-rows.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { readJoinOptions, resolveOptions, saveJoinOptions } from '../../state/saved-options.ts';
@@ -80,8 +81,9 @@ async function bootstrap(
   };
 }
 
-const withChosen = (before: JoinOptions, { chosen }: JoinRequest): JoinOptions => ({
+const withChosen = (before: JoinOptions, { chosen, rowOptions }: JoinRequest): JoinOptions => ({
   ...before,
+  ...withoutDefaults(rowOptions),
   ...chosen,
   extraConfig: mergeExtraConfig(before.extraConfig, chosen.extraConfig),
   registries: { ...before.registries, ...chosen.registries },
@@ -140,8 +142,11 @@ async function joinAsNode(
   const { server, timeoutMs } = request;
   const { dataDir, print } = context;
   if (request.certificateKey !== undefined) throw new UsageError('--certificate-key requires --control-plane');
-  if (request.ingressProxy !== undefined)
-    throw new UsageError('--ingress-proxy requires --control-plane: other machines run no ingress');
+  for (const row of joinRows)
+    if (row.option in request.rowOptions && !isForNodes(row))
+      throw new UsageError(
+        `--${row.flag} requires --control-plane: other machines run no ${row.passTo?.split('.')[0]}`,
+      );
   if (
     before !== undefined &&
     server !== undefined &&
@@ -203,7 +208,7 @@ async function enterControlPlane(request: JoinRequest, context: CommandContext):
     token,
     caHash,
     certificateKey,
-    ingressProxy: request.ingressProxy,
+    rowOptions: request.rowOptions,
     extraConfig,
     machine,
     listenIpv6: nodeIpv6,

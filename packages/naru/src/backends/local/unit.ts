@@ -95,7 +95,9 @@ async function install(context: CommandContext, timeoutMs: number): Promise<numb
     return 0;
   }
   const start = { detach: true, adopt: false, timeoutMs, chosen: {}, hostRuntime: {} };
-  return await (isNode ? joinMachine({ ...start, controlPlane: false }, own) : up({ ...start, existing: true }, own));
+  return await (isNode
+    ? joinMachine({ ...start, controlPlane: false, rowOptions: {} }, own)
+    : up({ ...start, existing: true }, own));
 }
 
 async function uninstall(context: CommandContext): Promise<number> {

@@ -18,7 +18,7 @@ export async function fingerprintSettings({ options, pki }: Topology): Promise<M
     (await readFile(resolve(options.dataDir, path), 'utf8').catch(() => '')).trim();
   const values: (readonly [name: string, value: string])[] = [];
   for (const { flag, option } of optionTable.filter(({ isShared }) => isShared)) {
-    const value = options[option] as string | number | boolean | undefined;
+    const value = options[option];
     if (value !== undefined && value !== false) values.push([`--${flag}`, String(value).split(',').toSorted().join()]);
   }
   for (const setting of options.extraConfig?.filter(mustAgree) ?? []) {

@@ -15,6 +15,7 @@ import {
   parseConfigurationSetting,
   settingName,
 } from '../../spec/extra-config.ts';
+import { isInherited } from '../../spec/option-rows.ts';
 import { optionTable, type ClusterOptions } from '../../spec/options.ts';
 import { forwardsDns, type Topology } from '../../spec/topology.ts';
 
@@ -45,7 +46,7 @@ async function digestOf(value: string): Promise<string | undefined> {
 /** @throws RefusedError if a key is missing */
 export async function collectInvitation({ pki, options }: Topology): Promise<Invitation> {
   const { portBase, etcd } = options;
-  const shared = optionTable.filter((each) => each.isShared).map(({ option }) => [option, options[option]]);
+  const shared = optionTable.filter(isInherited).map(({ option }) => [option, options[option]]);
   const sources = [
     ...keyFiles.map((name) => [name, join(pki, name)] as const),
     ...(['ca', 'cert', 'key'] as const).map((kind) => [etcdFiles[kind], etcd?.[kind]] as const),
@@ -71,7 +72,6 @@ export async function collectInvitation({ pki, options }: Topology): Promise<Inv
       ...(Object.fromEntries(shared) as Partial<ClusterOptions>),
       portBase,
       backups,
-      ingressProxy: options.ingressProxy,
       egress: forwardsDns(options),
       extraConfig,
     },

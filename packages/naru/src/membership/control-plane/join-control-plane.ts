@@ -13,7 +13,8 @@ import { writePrivate, writePublic } from '../../pki/pem-files.ts';
 import type { ListMark } from '../../spec/agreement.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { MachineList } from '../../spec/machines.ts';
-import type { ClusterOptions, JoinedMachineOptions } from '../../spec/options.ts';
+import { withoutDefaults } from '../../spec/option-rows.ts';
+import type { ClusterOptions, JoinedMachineOptions, RowOptions } from '../../spec/options.ts';
 import { ANY_ADDRESS } from '../../spec/ports.ts';
 import { initialMembers } from '../../spec/store-members.ts';
 import { describeCluster } from '../../spec/topology.ts';
@@ -39,8 +40,9 @@ const JOIN_CERTIFICATE_MS = 3_600_000;
 
 export interface ControlPlaneJoin extends Pick<
   ClusterOptions,
-  'listenIpv6' | 'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig' | 'ingressProxy'
+  'listenIpv6' | 'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig'
 > {
+  readonly rowOptions: RowOptions;
   readonly server: string;
   readonly token: string;
   readonly caHash: string;
@@ -64,7 +66,7 @@ async function fetchInvitation(request: ControlPlaneJoin): Promise<readonly [Inv
 }
 
 async function optionsOf(
-  { dataDir, machine, listenIpv6, registries, hostRuntime, extraConfig, ingressProxy }: ControlPlaneJoin,
+  { dataDir, machine, listenIpv6, registries, hostRuntime, extraConfig, rowOptions }: ControlPlaneJoin,
   invitation: Invitation,
   settings: ClusterSettings,
 ): Promise<ClusterOptions> {
@@ -73,8 +75,8 @@ async function optionsOf(
     name in invitation.files ? join(dataDir, files.pki, name) : undefined;
   return {
     ...invitation.options,
+    ...(withoutDefaults(rowOptions) as Partial<ClusterOptions>),
     ...(hostRuntime === undefined ? { runtime: 'containerd' } : { runtime: 'remote', hostRuntime, egress: undefined }),
-    ...(ingressProxy && { ingressProxy }),
     dataDir,
     kv: 1,
     apiservers: 1,
