@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { ipFamilyNames, type IpFamilyName } from '@naru/api';
-import { runProgram } from '@naru/node';
+import { BULK_TIMEOUT_MS, runProgram } from '@naru/node';
 import { parseSaved, removal, restoreInput, type SavedChains } from '../plan/iptables-ownership.ts';
 import type { PortRules } from '../plan/iptables-rules.ts';
 import type { IptablesTables } from '../plan/iptables-tables.ts';
@@ -40,7 +40,10 @@ export class Iptables {
   /** Changes only the chains named in `rules`, atomically per table. Rejects with the program's error message. */
   async #restore(family: IpFamilyName, rules: string | undefined): Promise<void> {
     if (rules !== undefined)
-      await runProgram(`${this.#programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], { input: rules });
+      await runProgram(`${this.#programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], {
+        input: rules,
+        timeoutMs: BULK_TIMEOUT_MS,
+      });
   }
 
   /** Applies IPv4 `rules` that define `chain` in each table of `hooks`, and makes the table's hook jump to it. */

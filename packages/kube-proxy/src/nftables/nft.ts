@@ -2,7 +2,7 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ipFamilyNames, type IpFamilyName } from '@naru/api';
-import { removeTree, runProgram } from '@naru/node';
+import { BULK_TIMEOUT_MS, removeTree, runProgram } from '@naru/node';
 import { nftFamily } from '../plan/nftables-rules.ts';
 import type { AffinityClients } from '../plan/nftables-table.ts';
 import { removePolicyTable } from '../plan/policy-table.ts';
@@ -42,7 +42,7 @@ export class Nft {
     try {
       const file = join(dir, 'rules.nft');
       await writeFile(file, `${commands.join('\n')}\n`);
-      await runProgram('nft', [...flags, '-f', file]);
+      await runProgram('nft', [...flags, '-f', file], { timeoutMs: BULK_TIMEOUT_MS });
     } finally {
       await removeTree(dir);
     }
