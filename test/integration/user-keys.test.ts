@@ -325,6 +325,8 @@ await t.test('the API server calls a kubelet and an extension API server', async
     return JSON.parse(body) as unknown;
   });
   t.match(metrics, { kind: 'NodeMetrics' });
+  const own = await fetchFrom(apiPort, '/metrics', tlsOf(ecdsa));
+  t.match(own.body, /^apiserver_client_certificate_expiration_seconds_count [1-9]/mu);
 });
 
 await t.test('webhooks and a scheduler extender are called over TLS 1.2', async (t) => {

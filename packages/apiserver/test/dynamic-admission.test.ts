@@ -12,7 +12,7 @@ import { selfSignedCertificate, settle } from '@naru/testkit';
 import type { Authorizer } from '../src/authorization/authorizer.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { admit, cluster, plugins } from './admission-fixture.ts';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { ApiFixture, startStore, startVirtualStore, type Answer } from './api-fixture.ts';
 
 interface Review {
   readonly request: {
@@ -101,6 +101,32 @@ async function removeAll(...resources: readonly string[]): Promise<void> {
   calls.length = 0;
   answers.clear();
 }
+
+await t.test('webhook calls count as client requests, and not towards the latency SLI', async (t) => {
+  await using virtual = await startVirtualStore();
+  await using own = await ApiFixture.start(virtual);
+  answers.set('/slow', () => {
+    virtual.clock.stall(2000);
+    return { allowed: true };
+  });
+  for (const kind of ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'])
+    await own.request('POST', `${registration}/${kind.toLowerCase()}s`, {
+      body: {
+        apiVersion: 'admissionregistration.k8s.io/v1',
+        kind,
+        metadata: { name: 'slow' },
+        webhooks: [webhook('slow')],
+      },
+    });
+  await settle();
+  const answer = await own.request('POST', configMaps, { body: configMap('slow') });
+  t.equal(answer.status, 201, answer.text);
+  const { text } = await own.request('GET', '/metrics');
+  t.match(text, /^apiserver_request_duration_seconds_sum.*"configmaps".* 4$/mu);
+  t.match(text, /^apiserver_request_sli_duration_seconds_sum.*"configmaps".* 0$/mu);
+  t.match(text, containing(`rest_client_requests_total{code="200",host="localhost:${port}",method="POST"} 2\n`));
+  await removeAll();
+});
 
 await t.test('validating webhooks get an AdmissionReview, and their response decides', async (t) => {
   answers.set('/check', ({ request }) =>
