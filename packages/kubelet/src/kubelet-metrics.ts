@@ -13,7 +13,7 @@ const histograms = {
   },
   podSync: {
     name: 'kubelet_pod_worker_duration_seconds',
-    help: "Duration of a pod's sync: create for its first, update after a change in the API, otherwise sync.",
+    help: "Duration of a pod's sync: create for its first, update after a change, terminated for the cleanup, otherwise sync.",
     labelNames: ['operation_type'],
   },
   relist: {

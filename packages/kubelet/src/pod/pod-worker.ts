@@ -256,7 +256,7 @@ export class PodWorker {
   /** Runs one sync. Returns the time of the next one, if it needs a timer. */
   async #sync(): Promise<number | undefined> {
     const end = this.#options.metrics?.startTimer('podSync');
-    const labels = { operation_type: this.#syncType };
+    const labels = { operation_type: this.#state.name === 'terminated' ? 'terminated' : this.#syncType };
     this.#syncType = 'sync';
     try {
       switch (this.#state.name) {
