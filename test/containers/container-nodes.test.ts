@@ -10,6 +10,7 @@ import { testAutoscaling } from './subjects/autoscaling.ts';
 import { testDevices } from './subjects/devices.ts';
 import { testImages } from './subjects/images.ts';
 import { testIngress } from './subjects/ingress.ts';
+import { testKubeletMetrics } from './subjects/kubelet-metrics.ts';
 import { testLandingExample } from './subjects/landing.ts';
 import { testNetworkPolicies } from './subjects/network-policies.ts';
 import { testPods } from './subjects/pods.ts';
@@ -20,6 +21,7 @@ import { testTopology } from './subjects/topology.ts';
 const subjects: Readonly<Record<string, (t: Test, cluster: ProcessCluster) => Promise<void>>> = {
   images: testImages,
   pods: testPods,
+  'kubelet metrics': testKubeletMetrics,
   'dynamic resource allocation': testDevices,
   Services: testServices,
   'network topology': testTopology,

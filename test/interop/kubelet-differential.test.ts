@@ -14,6 +14,7 @@ import { CSI_DRIVER, startCsiDriver } from './kubelets/csi-driver.ts';
 import { draCases } from './kubelets/dra-cases.ts';
 import { IMAGE, KubeletCluster, nodeNames, upstreamReservation } from './kubelets/kubelet-cluster.ts';
 import { lifecycleCases } from './kubelets/lifecycle-cases.ts';
+import { compareMetrics } from './kubelets/metrics-comparison.ts';
 import { probeCases } from './kubelets/probe-cases.ts';
 import { statsCases } from './kubelets/stats-cases.ts';
 import { statusCases } from './kubelets/status-cases.ts';
@@ -38,7 +39,9 @@ const allCases = [
   ...probeCases,
   ...draCases,
 ];
-const cases = allCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
+const selected = new RegExp(process.env['CASES'] ?? '', 'u');
+const cases = allCases.filter(({ name }) => selected.test(name));
+const METRICS_CASE = 'the series of /metrics and /metrics/cadvisor';
 
 /** Runs a pod on Kubernetes' kubelet, reads its log and executes a command in it, all through our API server. */
 async function hostnameOnUpstream(cluster: KubeletCluster): Promise<string> {
@@ -80,6 +83,8 @@ await t.test('pods behave the same on the naru kubelet and the upstream kubelet'
     t.comment(cluster.upstreamErrors.slice(-UPSTREAM_ERRORS_SHOWN).join('\n'));
     throw error;
   }
+
+  if (selected.test(METRICS_CASE)) await t.test(METRICS_CASE, async (t) => await compareMetrics(t, cluster));
 
   const runners = {
     ours: new CaseRunner(cluster, nodeNames.ours),

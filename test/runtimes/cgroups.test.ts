@@ -3,8 +3,11 @@
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
 import { cpus, tmpdir, totalmem } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import t, { type Test } from '@naru/testkit/tap';
 import { events, nodes, parseQuantity, pods, type Container, type Pod, type PodSpec } from '@naru/api';
@@ -22,6 +25,7 @@ import { containerdSocket } from '../../packages/naru/src/spec/host-runtime.ts';
 import { BUSYBOX_IMAGE as IMAGE, writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd, SLOWNESS } from '../containers/container-cluster.ts';
 import { enterPrivateNetwork } from '../containers/private-namespaces.ts';
+import { parseSeries, select } from '../containers/scraped-series.ts';
 
 const programs = await requireContainerd(t);
 // The CNI plugins add a bridge, and turn on IP forwarding.
@@ -92,7 +96,7 @@ const values = parseFlags(flags, [
   '--kube-reserved=memory=100Mi',
   '--pod-max-pids=200',
 ]);
-stack.use(await start({ ...(await toOptions(values)), api }, testEnvironment()));
+const kubelet = stack.use(await start({ ...(await toOptions(values)), api }, testEnvironment()));
 
 const container = (script: string, resources: Container['resources'] = {}): Container[] => [
   { name: 'c', image: IMAGE, command: ['sh', '-c', script], resources },
@@ -163,6 +167,23 @@ async function startPods(t: Test): Promise<ReadonlyMap<string, Pod>> {
   }, patience);
 }
 
+async function checkMetrics(t: Test, groups: { readonly pod: string; readonly container: string }): Promise<void> {
+  const request = get(`https://127.0.0.1:${kubelet.port}/metrics/cadvisor`, {
+    rejectUnauthorized: false,
+    agent: false,
+  });
+  const [response] = (await once(request, 'response')) as [IncomingMessage];
+  const series = parseSeries(await text(response));
+  for (const [level, id] of Object.entries(groups)) {
+    const value = (name: string): number =>
+      select(series, `container_${name}`, { id, pod: 'burstable' })[0]?.value ?? -1;
+    t.same(['spec_cpu_quota', 'spec_memory_limit_bytes', 'memory_swap'].map(value), [100_000, 64 * MIB, 0]);
+    for (const name of ['cpu_usage_seconds_total', 'cpu_cfs_periods_total', 'memory_working_set_bytes', 'threads'])
+      t.ok(value(name) > 0, `/metrics/cadvisor has the ${level}'s ${name}`);
+  }
+  t.equal(select(series, 'container_network_receive_bytes_total', { pod: 'burstable', interface: 'eth0' }).length, 1);
+}
+
 async function checkDriver(t: Test, driver: string): Promise<void> {
   if (driver !== drivers[0]) {
     await stopContainerd();
@@ -217,6 +238,8 @@ async function checkDriver(t: Test, driver: string): Promise<void> {
   const [swapFile, noSwap] = isV2 ? ['memory.swap.max', 0] : ['memory.memsw.limit_in_bytes', 64 * MIB];
   t.equal(Number(read(burstable.container, swapFile)), noSwap, 'swap is disabled');
   t.equal(statusOf('hungry')?.state?.terminated?.exitCode, isV2 ? 137 : 3, 'only cgroup v2 kills the whole container');
+
+  await checkMetrics(t, burstable);
 
   if (canLoadAppArmorProfiles()) {
     const profile = readFileSync(`/proc/${read(burstable.container, 'cgroup.procs', 'cpu')}/attr/current`, 'utf8');

@@ -226,6 +226,8 @@ export class KubeletCluster implements AsyncDisposable {
       kubeconfig: join(root, 'kubeconfig'),
       'cert-dir': join(root, 'pki'),
       'root-dir': root,
+      // The machines share their cgroups, so its cAdvisor can measure the same containers as our kubelet.
+      containerd: containerdSocketOf(nodeNames.ours),
       'hostname-override': node,
       'node-ip': this.#machines.addressOf(node),
     };
