@@ -13,6 +13,7 @@ import { proxyBench } from './proxy/bench.ts';
 import { regressionBench } from './regression/bench.ts';
 import { benchScale } from './scale/bench.ts';
 import { schedulerBench } from './scheduler/bench.ts';
+import { scrapeBench } from './scrape/bench.ts';
 import { summaryBench } from './summary.ts';
 import { testingBench } from './testing/bench.ts';
 
@@ -28,6 +29,7 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   regression: commandOf(regressionBench),
   scale: benchScale,
   scheduler: commandOf(schedulerBench),
+  scrape: commandOf(scrapeBench),
   summary: commandOf(summaryBench),
   testing: commandOf(testingBench),
 };
