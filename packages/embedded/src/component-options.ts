@@ -25,8 +25,9 @@ export const STORE_URL = 'http://in-process';
 /** The default of `--cluster-signing-duration`. */
 const SIGNING_DURATION_MS = 365 * 24 * 3_600_000;
 
-/** Admission plugins that would keep every pod from running without their controller. */
+/** Admission plugins that would keep pods from running without their controller. */
 const controllerOfPlugin = {
+  FakeNodePodCIDRs: 'node-ipam-controller',
   ServiceAccount: 'serviceaccount-controller',
   TaintNodesByCondition: 'node-lifecycle-controller',
 };

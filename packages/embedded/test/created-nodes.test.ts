@@ -1,6 +1,6 @@
 // Nodes that are created and deleted through the API, as by the kwok providers of cluster-autoscaler and Karpenter.
 import t from '@naru/testkit/tap';
-import { endpointSlices, findCondition, leases, nodes, pods, type Node } from '@naru/api';
+import { endpointSlices, events, findCondition, leases, nodes, pods, type Node } from '@naru/api';
 import { podOf, startTimed, workloadOf } from './time/timed-cluster.ts';
 
 const annotations = { 'kwok.x-k8s.io/node': 'fake' };
@@ -113,4 +113,39 @@ await t.test('a node has an address for each allocatable pod, also beyond the po
   ] as const)
     t.match(await client.get(nodes, name), { spec: { podCIDR }, status: { allocatable: { pods: count } } });
   t.match((await list(endpointSlices)).at(-1), { endpoints: [{ addresses: ['127.192.32.1'] }] });
+});
+
+await t.test('Nodes that copy a pod CIDR get their own, so that no pods share an address', async (t) => {
+  const { cluster, client, create, list } = await startTimed(t);
+  const ofGroup = { ...annotations, 'cluster-autoscaler.kwok.nodegroup/name': 'workers' };
+  const template = { metadata: { annotations: ofGroup }, spec: { podCIDR: '10.244.2.0/24' } };
+  await Promise.all(['a', 'b'].map(async (name) => await create('Node', name, template)));
+  const spec = { podCIDR: (await client.get(nodes, 'node-1')).spec?.podCIDR?.replace('/19', '/24') };
+  await create('Node', 'overlapping', { metadata: { annotations }, spec });
+  for (const nodeName of ['a', 'b', 'node-1', 'overlapping']) await create('Pod', nodeName, podOf({ nodeName }));
+  await cluster.settle();
+  t.same((await list(pods)).map(({ status }) => status?.podIP ?? '').toSorted(), [
+    '127.2.0.1',
+    '127.2.32.1',
+    '127.2.33.1',
+    '127.2.34.1',
+  ]);
+  await create('Node', 'real', { spec });
+  t.match(await client.get(nodes, 'real'), { spec }, 'other Nodes are stored as in Kubernetes');
+});
+
+await t.test('a Node that is created as Ready stays so, unless its pod CIDR does not arrive', async (t) => {
+  const { cluster, client, create, list } = await startTimed(t, { nodes: 0, controllers: [] });
+  const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+  for (const name of ['allocated', 'starved']) await create('Node', name, { metadata: { annotations }, status });
+  await cluster.settle();
+  await client.patch(nodes, 'allocated', 'merge', { spec: { podCIDR: '127.2.0.0/24' } });
+  await cluster.settle();
+  t.equal(await client.raw('GET', '/api/v1/nodes/allocated/proxy/healthz'), 'ok');
+  await cluster.advance('1m');
+  t.same(readiness(await list(nodes)), { allocated: 'True', starved: 'False' });
+  t.match(
+    (await list(events)).filter(({ reason }) => reason === 'NodeNotReady'),
+    [{ involvedObject: { name: 'starved' } }],
+  );
 });

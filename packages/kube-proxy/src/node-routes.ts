@@ -1,4 +1,4 @@
-import { familyOf, findOfFamily, nodes, podCIDRsOf, type Node } from '@naru/api';
+import { familyOf, findOfFamily, isFakeNode, nodes, podCIDRsOf, type Node } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
 import { removeRoutes, runProgram, setRoute } from '@naru/node';
@@ -22,7 +22,8 @@ interface Route {
 /** One route for each valid pod CIDR of another node that has an InternalIP of the same family. */
 function routesToPods(all: readonly Node[], nodeName: string): readonly Route[] {
   return all.flatMap((each) => {
-    if (each.metadata.name === nodeName) return [];
+    // A simulated Node's address is a loopback address, or that of the machine from which it was copied.
+    if (each.metadata.name === nodeName || isFakeNode(each)) return [];
     const addresses = (each.status?.addresses ?? []).flatMap(({ type, address }) =>
       type === 'InternalIP' ? (checkedUnicastAddress(address) ?? []) : [],
     );

@@ -26,6 +26,7 @@ import { mutatingWebhooks } from './webhooks/mutating-webhooks.ts';
 import { validatingWebhooks } from './webhooks/validating-webhooks.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
 import { deviceAdminAccess } from './device-admin-access.ts';
+import { fakeNodePodCidrs } from './fake-node-pod-cidrs.ts';
 import { loopbackAddresses } from './loopback-addresses.ts';
 import { addonRestriction } from './addon-restriction.ts';
 import { alwaysPullImages } from './always-pull-images.ts';
@@ -106,6 +107,7 @@ function inTreePlugins(options: AdmissionOptions): readonly Entry[] {
     { plugin: serviceAccountPlugin({ mountTokens: mountServiceAccountTokens, clock, random }), isDefault: true },
     { plugin: nodeRestriction(authorizer), isDefault: true },
     { plugin: taintNodesByCondition, isDefault: true },
+    { plugin: fakeNodePodCidrs, isDefault: true },
     { plugin: alwaysPullImages, isDefault: false },
     { plugin: podSecurity(options.config?.podSecurity), isDefault: true },
     { plugin: priority, isDefault: true },

@@ -132,7 +132,12 @@ export class NodeAgent {
         : this.#createLease(created).catch(async () => await this.#renewLease()));
     };
     this.#every(RENEW_MS, async () => await this.#limits.lease(heartbeat));
-    this.#every(this.#options.statusUpdateMs, async () => await this.updateStatus());
+    const { hollow, statusUpdateMs } = this.#options;
+    const report = (): void => this.#every(statusUpdateMs, async () => await this.updateStatus());
+    // A Node that was created as Ready gets one period for its pod CIDR, whose arrival triggers a report. It would flap otherwise.
+    const isReady = findCondition(this.node?.status?.conditions, 'Ready')?.status === 'True';
+    if (hollow?.isAdopted === true && isReady && hollow.podCIDR() === undefined) clock.after(statusUpdateMs, report);
+    else report();
   }
 
   /** Computes the node status now, and writes it if it has changed. */
