@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
 import type { Test } from '@naru/testkit/tap';
-import { eventually, type ProcessCluster } from '@naru/testkit';
+import { eventually, runProgram as run, type ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 import { BUSYBOX_IMAGE } from '../busybox-image.ts';
-import { apply, container, field } from '../container-cluster.ts';
+import { apply, container, field, networkOf } from '../container-cluster.ts';
 
 async function get(url: string): Promise<string> {
   const { body } = await request(url, { signal: AbortSignal.timeout(5000) });
@@ -128,6 +128,39 @@ export async function testServices(t: Test, cluster: ProcessCluster): Promise<vo
       await printsInPod(`wget -q -O - http://${address}/`, /^web-/u);
     }
   });
+
+  await t.test(
+    "another load balancer's address on the nodes' network works through the node that announces it",
+    async (t) => {
+      const { nodes, nodeCidr, hostInterface } = networkOf(cluster);
+      const ip = nodeCidr.replace('.0/24', '.200');
+      await apply(cluster, {
+        apiVersion: 'v1',
+        kind: 'Service',
+        metadata: { name: 'announced' },
+        spec: {
+          type: 'LoadBalancer',
+          loadBalancerClass: 'example.com/layer-2',
+          externalTrafficPolicy: 'Local',
+          selector: { app: 'web' },
+          ports: [{ port: 80, targetPort: 8080 }],
+        },
+      });
+      const patch = JSON.stringify({ status: { loadBalancer: { ingress: [{ ip }] } } });
+      await cluster.kubectl('patch', 'service/announced', '--subresource=status', '-p', patch);
+      for (const { name, address } of nodes) {
+        // As after an ARP reply of MetalLB's speaker, the packets go to a node that does not have the address.
+        await run('ip', ['route', 'replace', ip, 'via', address, 'dev', hostInterface]);
+        const pod = await field(
+          cluster,
+          `pods -l=app=web --field-selector=spec.nodeName=${name}`,
+          '.items[0].metadata.name',
+        );
+        t.equal(await eventually(async () => await get(`http://${ip}/`)), pod);
+      }
+      await printsInPod(`wget -q -O - http://${ip}/`, /^web-/u);
+    },
+  );
 
   await t.test('exec passes stdin through and returns the exit code', async (t) => {
     const input = 'line\n'.repeat(100_000);

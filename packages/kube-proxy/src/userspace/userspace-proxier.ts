@@ -179,11 +179,14 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
   }
 
   /** @returns the delay before the next attempt */
-  #failed(listener: Listener, error: Error): number {
+  #failed(listener: Listener, error: NodeJS.ErrnoException): number {
     const { logger, onBindFailure } = this.#options;
     const { plan, owner } = listener;
     const delayMs = backoffMs(listener.failures++, RETRY);
-    logger[listener.failures === FAILURES_BEFORE_REPORT ? 'error' : 'debug'](
+    // The address of another load balancer, such as MetalLB, is not expected on this host.
+    const isElsewhere = plan.kind === 'loadBalancer' && error.code === 'EADDRNOTAVAIL';
+    const isReported = listener.failures === FAILURES_BEFORE_REPORT && !isElsewhere;
+    logger[isReported ? 'error' : 'debug'](
       {
         err: error,
         servicePort: plan.servicePort,
@@ -192,7 +195,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
       },
       'failed to open port, retrying',
     );
-    if (listener.failures === FAILURES_BEFORE_REPORT) onBindFailure(owner, plan, error);
+    if (isReported) onBindFailure(owner, plan, error);
     return delayMs;
   }
 
