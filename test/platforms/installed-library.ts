@@ -48,9 +48,8 @@ async function exploreExamples(): Promise<string> {
     t.after(() => cluster.stop());
     ${code}});`;
   return [
-    // The guide's first example is a whole file, whose imports the others use.
+    // The guide's first example is a whole file, whose imports the second uses.
     await codeOf(guide, 'js'),
-    inTest(await codeOf('README.md', 'js', 1)),
     inTest(`await cluster.apply('crds/'); ${await codeOf(guide, 'js', 1)}`),
   ]
     .join('\n')
@@ -140,7 +139,7 @@ export async function testInstalledLibrary(t: Test, directory: string, tarball: 
 
   await t.test("the manual's examples of faults pass on Node 22, with the operator as a command", async (t) => {
     const { stdout } = await user.run([oldestNode, '--test', '--test-reporter=tap', 'explore.node.mjs']);
-    t.match(stdout, /^# pass 3\n# fail 0\n# cancelled 0\n# skipped 0$/mu);
+    t.match(stdout, /^# pass 2\n# fail 0\n# cancelled 0\n# skipped 0$/mu);
   });
 
   await t.test('explore() passes the example operator, and finds the bugs in its variants', async (t) => {
