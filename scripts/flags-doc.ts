@@ -49,7 +49,7 @@ export async function cliDoc(): Promise<string> {
     sections.push(section(`naru ${command}`, await helpOf('naru', command)));
   return `# CLI reference
 
-Every \`naru\` command and its flags. In a checkout, the command is \`bin/naru.mjs\`. For the flags of the cluster's components,
+Every \`naru\` command and its flags. For the flags of the cluster's components,
 see [flags.md](flags.md). ${GENERATED}
 
 ${section('Commands, exit status and environment', overview)}

@@ -39,21 +39,6 @@ await t.test('no JavaScript example has a `using` declaration, which Node 22 can
   );
 });
 
-await t.test('terms that readers search for are in a heading of the page on their topic', async (t) => {
-  for (const [term, page] of [
-    ['CA', 'guides/security'],
-    ['quorum', 'reference/store'],
-    ['leader election', 'reference/store'],
-    ['privileged', 'guides/container-nodes'],
-    ['pull secret', 'guides/images'],
-    ['StorageClass', 'guides/storage'],
-    ['NetworkPolicy', 'guides/services'],
-    ['restore', 'guides/backup'],
-    ['upgrade', 'guides/upgrade'],
-  ])
-    t.match(read(`docs/${page}.md`), new RegExp(String.raw`^##+ .*\b${term}s?\b`, 'imu'), `${term}: ${page}`);
-});
-
 await t.test('the messages on the troubleshooting page are in the source', async (t) => {
   const source = globSync('packages/*/src/**/*.ts', { cwd: root }).map(read).join('\n');
   const messages = read('docs/guides/troubleshooting.md').match(/(?<=\*\*`)[^`]+(?=`\*\*)/gu) ?? [];

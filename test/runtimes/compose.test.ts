@@ -150,11 +150,11 @@ await t.test('the tutorial works with the changes that it lists for Compose', as
       const adapted = withOwnPorts(script)
         .replace('PEM=.naru/admin.pem', 'docker compose cp naru:/naru/admin.pem . 2>/dev/null && PEM=admin.pem')
         .replace('http://127.0.0.1:30080/', published(30_080))
-        .replace('bin/naru.mjs leader', 'docker compose exec -T naru naru leader </dev/null')
-        .replace('bin/naru.mjs kill', '2>/dev/null docker compose kill')
-        .replaceAll('bin/naru.mjs restart', '2>/dev/null docker compose start');
+        .replace('naru leader', 'docker compose exec -T naru naru leader </dev/null')
+        .replace('naru kill', '2>/dev/null docker compose kill')
+        .replaceAll('naru restart', '2>/dev/null docker compose start');
       // Compose reports its progress on stderr, in its own words.
-      return { script: adapted, output: script.includes('bin/naru.mjs') ? '' : output };
+      return { script: adapted, output: /^naru /mu.test(script) ? '' : output };
     },
   });
 });

@@ -1,5 +1,5 @@
 // What a new user is told: the version, the runtime's limits, and commands that work where they are typed.
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
@@ -36,6 +36,11 @@ await t.test('npx is suggested only where it finds this naru, and never with sud
   t.equal(invocation({ cwd: dir, env: { PATH: npmBin } }), script, 'only npm scripts have that directory on the PATH');
   t.equal(invocation({ cwd: root, env: { SUDO_USER: 'ann' } }), `sudo ${process.execPath} ${script}`);
   t.equal(invocation({ cwd: dir, env: { SUDO_USER: 'ann', PATH: bin } }), 'sudo naru');
+  t.equal(invocation({ cwd: root, env: { PATH: bin } }), 'npx naru', 'the PATH has another naru');
+  const links = join(dir, 'links');
+  await mkdir(links);
+  await symlink(script, join(links, 'naru'));
+  t.equal(invocation({ cwd: root, env: { PATH: links } }), 'naru', 'the PATH has a link to this one');
 });
 
 await t.test('the banner names the runtime, and low ports only where they cannot be bound', (t) => {

@@ -60,7 +60,6 @@ if (etcdctl === undefined) {
 const home = await mkdtemp(join(tmpdir(), 'naru-tour-'));
 const checkout = join(home, 'naru');
 const PATH = [join(home, 'bin'), process.env['PATH']].join(delimiter);
-// Offline: npx must find naru in the checkout.
 const shell = new ShellSession({ cwd: checkout, env: { HOME: home, PATH, npm_config_offline: 'true' } });
 
 function asUser(command: string): string {
@@ -87,6 +86,9 @@ t.teardown(async () => await cleanup.disposeAsync());
 cleanup.defer(async () => await rm(home, { recursive: true, force: true }));
 await makeHome(home, etcdctl);
 
+const [link = ''] = await commandsOf('docs/installation.md', 'Install');
+await type(link.replace('sudo ', '').replace('/usr/local', home));
+
 const [start = ''] = await commandsOf('README.md', 'Run it without containers');
 const terminal = shell.open(asUser(`${start} -- --port-base ${portBase}`));
 cleanup.defer(async () => await terminal.interrupt());
@@ -99,10 +101,7 @@ await t.test('a fresh checkout generates its schemas, and then starts the cluste
 
 await t.test('the banner names the runtime and its limits', async (t) => {
   t.not(await type('id -u'), '0\n');
-  t.match(
-    terminal.shown,
-    /^Runtime: process\..*\nTo run images, .*: npx naru up --runtime .* --data-dir \.naru-images$/mu,
-  );
+  t.match(terminal.shown, /^Runtime: process\..*\nTo run images, .*: naru up --runtime .* --data-dir \.naru-images$/mu);
   t.equal(/Service ports below \d+ refuse connections[^]*sysctl -w/u.test(terminal.shown), lowestPort > 53);
 });
 
@@ -170,7 +169,7 @@ await t.test('kubectl warns about images that do not run or are ignored', async 
 
 await t.test('examples/apps can be applied to a hollow cluster', async (t) => {
   cleanup.defer(async () => {
-    await type('bin/naru.mjs reset --data-dir .naru-hollow');
+    await type('naru reset --data-dir .naru-hollow');
   });
   let output = '';
   const [up = '', firstApply = '', ...others] = await commandsOf('examples/apps/README.md', 'Try them on hollow nodes');
@@ -181,9 +180,7 @@ await t.test('examples/apps can be applied to a hollow cluster', async (t) => {
 });
 
 await t.test('every command of "Inject faults" works', async (t) => {
-  for (const line of await commandsOf('docs/guides/cluster.md', 'Inject faults')) {
-    // The guide makes `naru` an alias for this.
-    const command = line.replace(/^naru\b/u, 'bin/naru.mjs');
+  for (const command of await commandsOf('docs/guides/cluster.md', 'Inject faults')) {
     if (/ watch$| -f$/u.test(command)) {
       const follower = shell.open(asUser(command));
       cleanup.defer(async () => await follower.interrupt());

@@ -1,8 +1,8 @@
 /** Locates this naru installation: a checkout, which has the sources, or an installed package, which has only bundles. */
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { naruVersion } from '@naru/component';
-import { hasProgram } from '@naru/node';
+import { findProgram } from '@naru/node';
 import { pathWord } from './shell.ts';
 
 /** True when running from source, false when running from a bundle. */
@@ -41,8 +41,10 @@ const scriptAsRoot = `sudo ${pathWord(process.execPath)} ${pathWord(script)}`;
 export function invocation({ cwd, env }: { readonly cwd: string; readonly env: NodeJS.ProcessEnv }): string {
   // Ignore node_modules/.bin: npm adds it to PATH for scripts, but the user's shell does not have it.
   const path = (env['PATH'] ?? '').split(delimiter).filter((each) => !each.endsWith(join('node_modules', '.bin')));
-  const isOnPath = hasProgram('naru', path.join(delimiter));
+  const found = findProgram('naru', path.join(delimiter));
+  const isOnPath = found !== undefined;
   if (env['SUDO_USER'] !== undefined) return isOnPath ? 'sudo naru' : scriptAsRoot;
+  if (isOnPath && realpathSync(found) === script) return 'naru';
   if (root === cwd || root === join(cwd, 'node_modules', 'naru')) return 'npx naru';
   return isOnPath ? 'naru' : pathWord(script);
 }
