@@ -2,9 +2,9 @@
 // licence notices and SBOM. `naru up` makes its own bundles when sources have changed.
 import { execFileSync } from 'node:child_process';
 import { existsSync, globSync } from 'node:fs';
-import { lchown, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
-import { expireBundlesOfOtherCommit, makeBundles } from '@naru/bundler';
+import { expireBundlesOfOtherCommit, makeBundles, restoreOwner } from '@naru/bundler';
 import { bundledPackages, packageIn } from './bundled-packages.ts';
 import { licenceNotices } from './licence-notices.ts';
 import { sbomOf } from './sbom.ts';
@@ -36,7 +36,4 @@ await writeFile(join(root, 'dist', 'THIRD-PARTY-NOTICES.txt'), await licenceNoti
 await writeFile(join(root, 'dist', 'sbom.cdx.json'), sbomOf(await packageIn(root), bundled));
 // An installation for production has no compiler, and needs no types. Nor does `npx naru`, and tsc does not fit in 512 MiB.
 if (existsSync(tsc) && process.env['npm_command'] !== 'exec') await makeTypes();
-// After `sudo npx naru`, the checkout's owner must still be able to replace these files.
-const { uid, gid } = await stat(root);
-if (process.getuid?.() === 0 && uid !== 0)
-  for (const name of globSync(['dist', 'dist/**'], { cwd: root })) await lchown(join(root, name), uid, gid);
+await restoreOwner(root);

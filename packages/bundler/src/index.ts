@@ -6,8 +6,8 @@
  * package's package.json maps them for its sources, and the root package.json maps them for the bundles.
  */
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { globSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { lchown, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join, parse } from 'node:path';
 import { runProgram } from '@naru/node/run-program';
 import type { BuildOptions } from 'esbuild';
@@ -295,7 +295,17 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
     // An input that changed during the build may be missing from the bundles, so do not mark them as fresh.
     if (times.every(([, ms = 0]) => ms < startedMs))
       await replaceFile(inputsOf(root), JSON.stringify(Object.fromEntries(times)));
+    await restoreOwner(root);
   } finally {
     await stop();
   }
+}
+
+/** After `sudo naru`, the checkout's owner must still be able to replace the files in dist/. */
+export async function restoreOwner(root: string): Promise<void> {
+  const { uid, gid } = statSync(root);
+  if (process.getuid?.() !== 0 || uid === 0) return;
+  // A concurrent build may rename its temporary files.
+  for (const name of globSync(['dist', 'dist/**'], { cwd: root }))
+    await lchown(join(root, name), uid, gid).catch(() => undefined);
 }
