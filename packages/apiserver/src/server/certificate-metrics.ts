@@ -21,7 +21,8 @@ export class CertificateMetrics {
     if (!(socket instanceof TLSSocket)) return;
     let notAfterMs = this.#notAfterMs.get(socket);
     if (notAfterMs === undefined) {
-      notAfterMs = Date.parse(socket.getPeerX509Certificate()?.validTo ?? '');
+      // getPeerX509Certificate would consume the intermediate CAs, which an authenticator may not have read yet.
+      notAfterMs = Date.parse(socket.getPeerCertificate()?.valid_to ?? '');
       this.#notAfterMs.set(socket, notAfterMs);
     }
     if (!Number.isNaN(notAfterMs)) this.#remaining.observe((notAfterMs - realTime(clock).now()) / 1000);
