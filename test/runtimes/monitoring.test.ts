@@ -5,6 +5,7 @@ import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { eventually, runProgram } from '@naru/testkit';
+import { parse } from 'yaml';
 import { ensureContainerd, ensurePrometheus } from '../../scripts/programs.ts';
 import { startMachines } from '../containers/machines.ts';
 
@@ -83,7 +84,12 @@ await t.test('Prometheus finds every process, and every metric that an alert nam
     .replaceAll('192.168.1.11:6471', worker ?? '')
     .replaceAll('15s', '3s');
   await writeFile(file, edited);
-  const flags = [`--config.file=${file}`, `--storage.tsdb.path=${config}/data`, '--web.listen-address=127.0.0.1:9090'];
+  const flags = [
+    `--config.file=${file}`,
+    `--storage.tsdb.path=${config}/data`,
+    '--web.listen-address=127.0.0.1:9090',
+    '--web.enable-lifecycle',
+  ];
   const enter = `--net=/run/netns/${machines.namespaceOf('monitor')}`;
   const prometheus = spawn('nsenter', [enter, join(programs, 'prometheus'), ...flags], { stdio: 'ignore' });
   const exited = once(prometheus, 'exit');
@@ -180,4 +186,24 @@ await t.test('scraping continues without the API and without a quorum', async (t
     t.equal(await statusOf(url, ...bearer(token)), '200', 'a previously accepted token still works');
     t.equal(await statusOf(url, ...bearer('unknown')), '503');
   }
+});
+
+await t.test('the values for kube-prometheus-stack give the jobs that its alerts read', async (t) => {
+  await writeFile(join(config, 'token'), token);
+  await cp(pem, join(config, 'ca.crt'));
+  const values = (await readFile(join(config, 'kube-prometheus-stack.yaml'), 'utf8'))
+    .replaceAll('/var/run/secrets/kubernetes.io/serviceaccount', config)
+    .replace('172.30.0.254:6471', first ?? '');
+  const { prometheus } = parse(values) as { prometheus: { prometheusSpec: { additionalScrapeConfigs: unknown } } };
+  const settings = {
+    global: { scrape_interval: '3s' },
+    scrape_configs: prometheus.prometheusSpec.additionalScrapeConfigs,
+  };
+  await writeFile(join(config, 'prometheus.yml'), JSON.stringify(settings));
+  t.equal(await statusOf('http://127.0.0.1:9090/-/reload', '--request', 'POST'), '200');
+  const up = 'up{process="", job!="naru"}';
+  const jobs = 'coredns etcd ingress kube-controller-manager kube-proxy kube-scheduler metrics-server'.split(' ');
+  await untilLabels('job', `count by (job) (${up})`, jobs);
+  await untilLabels('instance', `${up} == 1 and up{job="etcd"}`, [`${first}/kv-1`]);
+  await untilLabels('job', `count without (instance) (${up}) == 3`, ['etcd']);
 });
