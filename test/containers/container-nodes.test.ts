@@ -6,6 +6,7 @@ import { copyAndMove } from '../e2e/moved-data-dir.ts';
 import { BUSYBOX_IMAGE } from './busybox-image.ts';
 import { startContainerCluster } from './container-cluster.ts';
 import { testApiEndpoints } from './subjects/api-endpoints.ts';
+import { testAutoscaledNodes } from './subjects/autoscaled-nodes.ts';
 import { testAutoscaling } from './subjects/autoscaling.ts';
 import { testDevices } from './subjects/devices.ts';
 import { testImages } from './subjects/images.ts';
@@ -29,10 +30,11 @@ const subjects: Readonly<Record<string, (t: Test, cluster: ProcessCluster) => Pr
   ingress: testIngress,
   NetworkPolicies: testNetworkPolicies,
   autoscaling: testAutoscaling,
+  'autoscaled nodes': testAutoscaledNodes,
   'the kubernetes Service': testApiEndpoints,
 };
 
-const cluster = await startContainerCluster(t, { flags: ['--apiservers=2'] });
+const cluster = await startContainerCluster(t, { flags: ['--apiservers=2', '--node-group=count=0'] });
 
 async function emptyDefaultNamespace(): Promise<void> {
   const owners = 'hpa,deployments,replicasets,statefulsets,jobs';

@@ -35,12 +35,20 @@ await t.test('hollow nodes share a process if there are groups or more than 500'
   const nodeGroups = 'count=1,name=gpu;count=1';
   t.same((await nodeProcesses({ nodeGroups })).map(registeredNodes), [['gpu-1', 'node-1']]);
   t.same((await nodeProcesses({ nodeGroups, nodes: 1 })).map(registeredNodes), [['node-1', 'gpu-1', 'node-2']]);
+  t.same(
+    (await nodeProcesses({ runtime: 'containerd', nodeGroups: 'count=0' }))
+      .filter(({ role }) => role === 'kubelet')
+      .map((spec) => [spec.name, ...registeredNodes(spec)]),
+    [['kubelet-1', 'node-1'], ['kubelet-2', 'node-2'], ['hollow-nodes']],
+    'container nodes keep their own kubelets',
+  );
 });
 
 await t.test('options that cannot work are refused', async (t) => {
   const dataDir = t.testdir();
   for (const [chosen, problem] of [
-    [{ nodeGroups: 'count=1' }, /^--node-group requires --runtime hollow$/u],
+    [{ nodeGroups: 'count=0' }, /^--node-group requires --runtime hollow;/u],
+    [{ runtime: 'containerd', nodeGroups: 'count=1' }, /containerd accepts only count=0/u],
     [{ nodes: 501 }, /more than 500 nodes require --runtime hollow$/u],
     [{ runtime: 'hollow', nodes: 1, nodeGroups: 'count=5000' }, /at most 5000 nodes, not 5001$/u],
     [{ runtime: 'hollow', nodeGroups: 'size=1' }, /^--node-group: must be count=N/u],

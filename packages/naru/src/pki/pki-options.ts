@@ -4,6 +4,7 @@ import { hollowNodeIps, nodeName } from '@naru/embedded/cluster-defaults';
 import { addressesOf } from '../host/host-addresses.ts';
 import { primaryOf } from '../spec/container-network.ts';
 import { sharedNodesAddress } from '../spec/placement.ts';
+import { hasHollowNodes } from '../spec/shared-nodes.ts';
 import type { Topology } from '../spec/topology.ts';
 import type { ClusterPkiOptions } from './cluster-pki.ts';
 
@@ -37,10 +38,9 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
     ...(machine === undefined
       ? {}
       : { nodes: [{ name: machine.name, number: 1, hosts: splitDualStack(topology.nodeAddresses[0]) }] }),
-    sharedNodesAddress:
-      options.runtime === 'hollow'
-        ? primaryOf(hollowNodeIps(options.ipFamily, sharedNodesAddress(options)))
-        : undefined,
+    sharedNodesAddress: hasHollowNodes(options)
+      ? primaryOf(hollowNodeIps(options.ipFamily, sharedNodesAddress(options)))
+      : undefined,
     machines: machines === undefined ? [] : [machines.self, ...machines.others],
     certificateValidityMs: options.certificateValidityMs,
   };

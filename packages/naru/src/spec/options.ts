@@ -175,7 +175,7 @@ export const optionFlags = {
     min: 0,
     max: HOLLOW_NODES_MAX,
     description:
-      'Number of nodes. Lowering it drains and removes the last ones. More than 500 must be hollow, and share one process. (default 2, or 0 with --node-group)',
+      'Number of nodes. Lowering it drains and removes the last ones. More than 500 must be hollow, and share one process. (default 2, or 0 in a hollow cluster with --node-group)',
   },
   'node-group': {
     option: 'nodeGroups',
@@ -186,7 +186,7 @@ export const optionFlags = {
       const group = parseNodeGroup(value);
       return typeof group === 'string' ? group : undefined;
     },
-    description: `More hollow nodes: ${NODE_GROUP_SYNTAX}. Repeatable; replaces the saved groups. All nodes then share one process.`,
+    description: `More hollow nodes: ${NODE_GROUP_SYNTAX}. Repeatable; replaces the saved groups. All nodes then share one process. With --runtime containerd, count=0 enables autoscaled nodes.`,
   },
   compact: {
     option: 'compact',

@@ -18,9 +18,14 @@ export function sharesProcess(
   options: NodeOptions & Partial<Pick<ClusterOptions, 'runtime' | 'ipFamily' | 'portable'>>,
 ): boolean {
   const { nodes, nodeGroups, runtime, ipFamily = 'ipv4' } = options;
+  if (runtime === 'containerd') return false;
   const max = options.portable === true ? PORTABLE_NODES_MAX : SEPARATE_NODES_MAX;
   return nodeGroups !== undefined || nodes > max || (runtime === 'hollow' && ipFamily !== 'ipv4');
 }
+
+/** Whether the process runs. Beside container nodes, it has only the Nodes that are created through the API. */
+export const hasHollowNodes = ({ runtime, nodeGroups }: Pick<ClusterOptions, 'runtime' | 'nodeGroups'>): boolean =>
+  runtime === 'hollow' || nodeGroups !== undefined;
 
 /** The saved values of `--node-group`: each a group, or an error message. */
 export function savedGroups({ nodeGroups }: NodeOptions): readonly (NodeGroup | string)[] {

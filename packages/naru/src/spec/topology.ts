@@ -44,7 +44,7 @@ import {
   type ProcessSpec,
   type Role,
 } from './process-spec.ts';
-import { allGroups, HOLLOW_NODES, nodeCount, sharesProcess } from './shared-nodes.ts';
+import { allGroups, hasHollowNodes, HOLLOW_NODES, nodeCount, sharesProcess } from './shared-nodes.ts';
 import type { StoreMember } from './store-members.ts';
 
 interface StoreEndpoints {
@@ -437,7 +437,7 @@ function localNodeProcesses(base: Placement, i: number, address: string): readon
 
 /** The kubelet of the nodes that share a process, and of those that are created through the API. They have no kube-proxy. */
 function hollowNodesProcess({ options, pki }: Placement): readonly ProcessSpec[] {
-  if (options.runtime !== 'hollow') return [];
+  if (!hasHollowNodes(options)) return [];
   const groups = sharesProcess(options) ? allGroups(options) : [{ count: 0 }];
   const names = nodesOfGroups(groups).map(({ name }) => name);
   const address = sharedNodesAddress(options);

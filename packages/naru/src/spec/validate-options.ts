@@ -82,7 +82,9 @@ function sharedNodeProblems(options: ClusterOptions): readonly Problem[] {
   const { runtime, nodes, nodeGroups } = options;
   if (runtime !== 'hollow')
     return [
-      nodeGroups && '--node-group requires --runtime hollow',
+      nodeGroups &&
+        !(runtime === 'containerd' && nodeGroups === 'count=0') &&
+        '--node-group requires --runtime hollow; --runtime containerd accepts only count=0, for autoscaled nodes',
       nodes > SEPARATE_NODES_MAX && `--nodes ${nodes}: more than ${SEPARATE_NODES_MAX} nodes require --runtime hollow`,
     ];
   const total = nodeCount(options);

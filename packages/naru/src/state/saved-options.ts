@@ -82,7 +82,7 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
     ...defaultOptions,
     ...(process.platform === 'darwin' && { portable: true, runtime: 'hollow', apiservers: 1 }),
     ...(chosen.runtime === 'remote' ? { nodes: 1 } : {}),
-    ...(chosen.nodeGroups ? { nodes: 0 } : {}),
+    ...(chosen.nodeGroups && chosen.runtime !== 'containerd' ? { nodes: 0 } : {}),
     ...made,
     ...(chosen.compact === true ? { kv: made.kv ?? 1, apiservers: 1 } : {}),
     ...Object.fromEntries(given.map(([name, value]) => [name, value === '' ? undefined : value])),

@@ -34,9 +34,10 @@ export async function stopDroppedNodes(before: Topology, now: Topology, context:
 export async function recordDroppedNodes(before: Topology, now: Topology): Promise<void> {
   const { dataDir } = now.options;
   const dropped = droppedNodes(before, now);
-  if (dropped.length === 0) return;
-  const byName = new Map([...(await readNodeRemovals(dataDir)), ...dropped].map((each) => [each.name, each]));
-  await saveNodeRemovals(dataDir, [...byName.values()]);
+  if (dropped.length > 0) {
+    const byName = new Map([...(await readNodeRemovals(dataDir)), ...dropped].map((each) => [each.name, each]));
+    await saveNodeRemovals(dataDir, [...byName.values()]);
+  }
   // Nothing renews these certificates any more, so they would be reported as expiring.
   for (const { name, role } of before.processes)
     if (role === 'kubelet' && !now.processes.some((each) => each.name === name))
