@@ -32,6 +32,7 @@ import { HOST_NAME, hostTargets } from './host-name.ts';
 import type { LocalHostNode } from './host-node.ts';
 import { withDirectories } from './node-directories.ts';
 import { containerNodeFlags, hostNodeSettings, nodeProcesses, type RuntimeSettings } from './node-processes.ts';
+import { passedSettings } from './option-rows.ts';
 import type { ClusterOptions, EtcdOptions } from './options.ts';
 import { blockOf, machinePlacement, sharedNodesAddress, type Placement } from './placement.ts';
 import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT, portOffsets } from './ports.ts';
@@ -116,6 +117,7 @@ export function describePlacement(placement: Placement): Topology {
       .filter(({ role }) => !isAddon(role) || !isDisabled(role, options))
       .map((spec) => (maySpanMachines(base) ? withApiServers(spec, options.dataDir) : spec))
       .map((spec) => (options.compact === true ? inCompactProcess(spec) : spec))
+      .map((spec) => configure(spec, passedSettings(options)))
       .map((spec) => configure(spec, options.extraConfig ?? [])),
   };
 }
@@ -238,7 +240,6 @@ function apiserverProcess(base: Placement & StoreEndpoints, i: number): ProcessS
     ...(publishedNodePorts === undefined ? {} : { 'service-node-port-preferred-range': publishedNodePorts }),
     ...apiserverPolicyFlags,
     ...(base.nodes.kind === 'process' && imageAdviceFlag(base)),
-    ...(base.options.disabledAddons && { 'disable-addons': base.options.disabledAddons }),
   };
   return {
     name: `apiserver-${i}`,
@@ -352,7 +353,6 @@ function ingressProcess(base: Placement): ProcessSpec {
       : { 'published-http-port': String(published.http), 'published-https-port': String(published.https) }),
     'publish-status-address': published === undefined ? (exposed ?? primaryOf(ingressAddress)) : LOOPBACK,
     'pod-network-address': ingressAddress,
-    ...(base.options.ingressProxy && { proxy: base.options.ingressProxy }),
     'reuse-port': 'true',
     'cluster-cidr': base.podCidr,
     'healthz-bind-address': health,
@@ -417,7 +417,7 @@ function runtimeSettings(base: Placement, i: number, address: string): RuntimeSe
 }
 
 function localNodeProcesses(base: Placement, i: number, address: string): readonly ProcessSpec[] {
-  const { dataDir, nodeCapacity, machine } = base.options;
+  const { dataDir, machine } = base.options;
   const settings = runtimeSettings(base, i, address);
   const kubelet = {
     'root-dir': stateDir(base, nodeName(i)),
@@ -427,7 +427,6 @@ function localNodeProcesses(base: Placement, i: number, address: string): readon
     address: primaryOf(address),
     ...servingFlags(base.pki, `kubelet-${i}`),
     'client-ca-file': join(base.pki, 'ca.crt'),
-    ...(nodeCapacity === undefined ? {} : { 'node-capacity': nodeCapacity }),
     ...(base.nodes.kind !== 'hollow' && imageAdviceFlag(base)),
     ...settings.kubelet,
   };
@@ -451,7 +450,6 @@ function hollowNodesProcess({ options, pki }: Placement): readonly ProcessSpec[]
     'node-ip': hollowNodeIps(options.ipFamily, address),
     port: '0',
     'max-pods': String(hollowMaxPods(nodeCount(options))),
-    ...(options.nodeCapacity === undefined ? {} : { 'node-capacity': options.nodeCapacity }),
     'eviction-hard': EVICTION_HARD,
     ...servingFlags(pki, HOLLOW_NODES),
     'client-ca-file': join(pki, 'ca.crt'),
