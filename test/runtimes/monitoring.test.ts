@@ -5,7 +5,7 @@ import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { eventually, runProgram } from '@naru/testkit';
-import { parse } from 'yaml';
+import { decodeYaml } from '@naru/component/configuration';
 import { ensureContainerd, ensurePrometheus } from '../../scripts/programs.ts';
 import { startMachines } from '../containers/machines.ts';
 
@@ -194,7 +194,9 @@ await t.test('the values for kube-prometheus-stack give the jobs that its alerts
   const values = (await readFile(join(config, 'kube-prometheus-stack.yaml'), 'utf8'))
     .replaceAll('/var/run/secrets/kubernetes.io/serviceaccount', config)
     .replace('172.30.0.254:6471', first ?? '');
-  const { prometheus } = parse(values) as { prometheus: { prometheusSpec: { additionalScrapeConfigs: unknown } } };
+  const { prometheus } = decodeYaml(values).value as {
+    prometheus: { prometheusSpec: { additionalScrapeConfigs: unknown } };
+  };
   const settings = {
     global: { scrape_interval: '3s' },
     scrape_configs: prometheus.prometheusSpec.additionalScrapeConfigs,
