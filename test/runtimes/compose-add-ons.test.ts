@@ -1,5 +1,6 @@
-// Under Compose: the volumes of a release with containerd 1.6, NARU_DISABLE and NARU_CNI.
+// Under Compose: the volumes of a release with containerd 1.6, and the variables that set options.
 import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { addonRoles, type KubeList, type Node } from '@naru/api';
 import { eventually } from '@naru/testkit';
@@ -89,7 +90,9 @@ await t.test('NARU_DISABLE removes the add-ons of a running cluster, and nodes k
 await t.test("with NARU_CNI=none, a new cluster uses the user's network plugin", async (t) => {
   t.match(await preflight('NARU_CNI=none'), /created with NARU_CNI=bridge/u);
   await type('docker compose down --volumes');
-  await up('NARU_CNI=none docker compose up --detach --wait');
+  const others =
+    'NARU_NODE_CAPACITY=cpu=7,memory=9Gi NARU_TLS_SAN=a.example,b.example NARU_CERTIFICATE_VALIDITY_PERIOD=48h';
+  await up(`NARU_CNI=none ${others} docker compose up --detach --wait`);
   t.match(await project.naru('status'), /^node-1 +node +no network plugin/mu);
   await project.loadBusybox();
   const nodes = JSON.parse(await type('kubectl get nodes -o json')) as KubeList<Node>;
@@ -97,4 +100,15 @@ await t.test("with NARU_CNI=none, a new cluster uses the user's network plugin",
   const address = await inPod('node-2', 'hostname -i');
   t.equal(await inPod('node-1', `wget -qO- ${address}`), 'node-2');
   t.equal(await inPod('node-1', 'wget -qO- node-2.default.svc.cluster.local'), 'node-2');
+});
+
+await t.test('the other variables reach the kubelets and the certificates', async (t) => {
+  t.match(JSON.parse(await type('kubectl get node node-2 -o json')), {
+    status: { capacity: { cpu: '7', memory: '9Gi' } },
+  });
+  const certificate = new X509Certificate(
+    await type('docker compose exec -T naru cat /naru/apiserver.crt < /dev/null'),
+  );
+  t.equal(certificate.checkHost('b.example'), 'b.example');
+  t.equal(Math.round((Date.parse(certificate.validTo) - Date.now()) / 86_400_000), 2);
 });
