@@ -121,9 +121,9 @@ await t.test('Prometheus finds every process, and every metric that an alert nam
   ]);
 });
 
-await t.test("promtool's only lint findings are metric names from etcd and prom-client", async (t) => {
+await t.test("promtool's only lint findings are metric names from etcd, Kubernetes and prom-client", async (t) => {
   const inherited =
-    /^(?:etcd_(?:debugging_mvcc_\w+_total|server_(?:proposals_\w+_total|health_\w+))|nodejs_active_\w+_total) /u;
+    /^(?:etcd_(?:debugging_mvcc_\w+_total|server_(?:proposals_\w+_total|health_\w+))|kubelet_\w+_renew_errors|nodejs_active_\w+_total) /u;
   const paths = processes.map(({ machine, name }) => `${machine}/metrics/${name}`);
   for (const path of [`${first}/metrics`, `${worker}/metrics`, ...paths]) {
     const input = await curl(`https://${path}`, '--fail', '--cert', pem);
