@@ -12,7 +12,6 @@ import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
 /** The minimum time between the cluster's start, or one attempt, and the next attempt. */
 const PAUSE_MS = 60_000;
 const BACKUP_TIMEOUT_MS = 3_600_000;
-/** A process that is blocked on a dead network file system must not delay the cluster's stop. */
 /** Keeps the record within one disk block. */
 const MESSAGE_LENGTH_MAX = 800;
 const NICENESS = 10;
