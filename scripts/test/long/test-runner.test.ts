@@ -44,7 +44,7 @@ const sources = {
   teardown: `
     globalThis.events = [];
     t.teardown(() => globalThis.events.push('teardown'));
-    await t.test('has a directory', async (t) => t.match(t.testdir(), /teardown.mjs-has-a-directory$/));`,
+    await t.test('has a directory', async (t) => t.match(t.testdir(), /teardown.mjs-[0-9]+-has-a-directory$/));`,
   'after-teardown': `await t.test('runs in the same process', async (t) => t.strictSame(globalThis.events, ['teardown']));`,
   throws: `throw new Error('thrown on import');`,
 };

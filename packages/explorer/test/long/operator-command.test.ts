@@ -114,7 +114,7 @@ await t.test('a command ends with its cluster', async (t) => {
   await t.resolves(untilEnded(log));
 });
 
-await t.test('a command ends when the test is killed', async (t) => {
+await t.test('a killed test leaves neither its command nor its kubeconfig', async (t) => {
   const log = join(t.testdir(), 'log');
   const script = `
     import { startCluster } from '@naru/naru';
@@ -126,5 +126,5 @@ await t.test('a command ends when the test is killed', async (t) => {
   });
   t.strictSame(await once(child, 'exit'), [null, 'SIGKILL']);
   await t.resolves(untilEnded(log));
-  for (const [, kubeconfig = ''] of startsIn(log)) rmSync(kubeconfig);
+  await t.resolves(eventually(() => !startsIn(log).some(([, kubeconfig = '']) => existsSync(kubeconfig))));
 });
