@@ -1,4 +1,5 @@
 // `naru upgrade` on a hardened cluster whose pods are processes.
+import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
@@ -133,9 +134,13 @@ await t.test('a repeated upgrade restarts every process without a failed request
   t.equal(await podPid(), firstPodPid);
 });
 
-await t.test('an upgrade keeps the PID of the supervisor, and leaves no zombies', async (t) => {
+await t.test("an upgrade replaces a hung process, keeps the supervisor's PID, and leaves no zombies", async (t) => {
   const { supervisorPid } = await client.status();
+  const hung = (await pids())['cluster-dns'];
+  assert.ok(hung);
+  process.kill(hung, 'SIGSTOP');
   await cluster.naru('upgrade');
+  t.equal(await processStartTime(hung), undefined);
   t.match(await client.status(), { supervisorPid, ready: true, dashboardUrl: String });
   t.strictSame(await zombiesOf(supervisorPid), []);
   t.equal(await podPid(), firstPodPid);

@@ -74,8 +74,10 @@ export {
 } from './process/flags.ts';
 export type { CommandLine, Flag, FlagDefinition, FlagTable, FlagValues, GivenFlags } from './process/flags.ts';
 export {
+  confirmPid,
   healthEndpoints,
   healthMetricsOf,
+  PID_HEADER,
   pingChecks,
   runHealthChecks,
   type HealthCheck,

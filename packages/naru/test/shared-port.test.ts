@@ -1,18 +1,34 @@
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createServer } from 'node:net';
-import { freePort } from '@naru/testkit';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { HealthServer, silentLogger } from '@naru/component';
 import t from '@naru/testkit/tap';
-import { sharedPortCheck } from '../src/process/shared-port.ts';
+import { passesHealthCheck } from '../src/supervisor/health.ts';
 
-await t.test("a new process is not ready because of another process's socket that was not seen before", async (t) => {
-  const port = await freePort();
-  const spec = { healthUrl: `http://127.0.0.1:${port}/` };
-  const isReady = await sharedPortCheck(spec, { sharers: 2, pid: process.pid, passes: async () => true });
-  await using server = createServer().listen(port, '127.0.0.1');
-  await once(server, 'listening');
-  using starting = spawn('sleep', ['60'], { stdio: 'ignore' });
-  await once(starting, 'spawn');
-  t.equal(await isReady(starting.pid ?? 0), false);
-  t.equal(await isReady(process.pid), true);
+await t.test("a process's health check does not pass on the answer of another process on its port", async (t) => {
+  let isReady = true;
+  const readyChecks = {
+    synced: () => {
+      if (!isReady) throw new Error('not synced');
+    },
+  };
+  await using server = new HealthServer({ host: '127.0.0.1', port: 0, logger: silentLogger(), readyChecks });
+  const url = `http://127.0.0.1:${await server.start()}/readyz`;
+  t.equal(await passesHealthCheck(url), true);
+  t.equal(await passesHealthCheck(url, process.pid), true);
+  t.equal(await passesHealthCheck(url, process.pid + 1), false);
+  isReady = false;
+  t.equal(await passesHealthCheck(url, process.pid), false);
+});
+
+await t.test('each check of a process opens a new connection, which can reach another listener', async (t) => {
+  const connections = new Set<unknown>();
+  await using server = createServer(({ socket }, response) => {
+    connections.add(socket);
+    response.end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/readyz`;
+  for (let i = 0; i < 4; i++) await passesHealthCheck(url, process.pid);
+  t.equal(connections.size, 4);
 });

@@ -1,4 +1,5 @@
 /** Runs the checks of `/healthz`, `/livez` and `/readyz` with upstream's output, and keeps their results for `/metrics/slis`. */
+import type { IncomingHttpHeaders } from 'node:http';
 import { Counter, Gauge, Registry } from 'prom-client';
 
 /** A health check. It fails by throwing or rejecting. */
@@ -9,6 +10,17 @@ export type HealthEndpoint = (typeof healthEndpoints)[number];
 
 /** The check that every component has. */
 export const pingChecks: ReadonlyMap<string, HealthCheck> = new Map([['ping', () => undefined]]);
+
+/** Lets a supervisor tell which of the processes on a shared port has answered: the one with that pid echoes the header. */
+export const PID_HEADER = 'naru-pid';
+
+export function confirmPid(
+  request: { readonly headers: IncomingHttpHeaders },
+  response: { setHeader(name: string, value: string): unknown },
+): void {
+  const pid = String(process.pid);
+  if (request.headers[PID_HEADER] === pid) response.setHeader(PID_HEADER, pid);
+}
 
 interface HealthResponse {
   readonly code: number;

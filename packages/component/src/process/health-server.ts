@@ -6,7 +6,7 @@ import { listen } from '../http/listen.ts';
 import { collectProcessMetrics } from '../metrics/process-metrics.ts';
 import { clientCertificateOptions } from '../pki/client-certificates.ts';
 import { renewServer, type DynamicTls } from '../pki/dynamic-tls.ts';
-import { healthMetricsOf, pingChecks, runHealthChecks, type HealthCheck } from './health-checks.ts';
+import { confirmPid, healthMetricsOf, pingChecks, runHealthChecks, type HealthCheck } from './health-checks.ts';
 import type { Logger } from './logger.ts';
 
 export interface HealthServerOptions {
@@ -74,6 +74,7 @@ export class HealthServer implements AsyncDisposable {
       this.#options.logger.error({ err: error, url: request.url }, 'health request failed');
       return { status: 500, type: TEXT, body: 'internal error\n' };
     });
+    confirmPid(request, response);
     response.writeHead(status, { 'content-type': type, 'content-length': Buffer.byteLength(body) });
     response.end(request.method === 'HEAD' ? undefined : body);
   }

@@ -4,12 +4,10 @@ import { stat } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import type { ManagedProcess, Replacement } from './managed-process.ts';
-import { migrateConnections, sharedPortCheck } from './shared-port.ts';
+import { migrateConnections } from './shared-port.ts';
 
 interface ReplaceOptions extends Pick<Replacement, 'timeoutMs' | 'graceMs'> {
-  readonly isHealthy: (spec: ProcessSpec) => Promise<boolean>;
-  /** The specs of all supervised processes. */
-  readonly all: readonly ProcessSpec[];
+  readonly isHealthy: (spec: ProcessSpec, pid?: number) => Promise<boolean>;
   readonly logFile: string;
   /** False once the process must not be started again. */
   readonly isWanted: () => boolean;
@@ -26,23 +24,21 @@ export const carriesTraffic = (spec: ProcessSpec): boolean =>
 const withReadiness = (spec: ProcessSpec): ProcessSpec =>
   spec.role === 'kube-proxy' ? { ...spec, healthUrl: new URL('/readyz', spec.healthUrl).href } : spec;
 
-/** The readiness check of the next process. `own` is how many processes of this spec will be running. */
-async function nextReadiness(
-  spec: ProcessSpec,
-  { isHealthy, all }: ReplaceOptions,
-  { pid, own }: { readonly pid: number; readonly own: number },
-): Promise<Replacement['isReady']> {
-  const passes = async (): Promise<boolean> => await isHealthy(withReadiness(spec));
-  const sharers = own + all.filter(({ name, healthUrl }) => name !== spec.name && healthUrl === spec.healthUrl).length;
-  return sharers === 1 ? passes : await sharedPortCheck(spec, { sharers, pid, passes });
-}
+/**
+ * The kernel picks the process that answers on a shared port, so the check passes only when it reaches the new one. The health of
+ * the others does not matter.
+ */
+const readinessOf =
+  (spec: ProcessSpec, { isHealthy }: ReplaceOptions): Replacement['isReady'] =>
+  async (pid) =>
+    await isHealthy(withReadiness(spec), carriesTraffic(spec) ? pid : undefined);
 
 /** Starts a second process, and stops the first once the second is ready. @returns the failure, if any */
 export async function overlapProcess(managed: ManagedProcess, options: ReplaceOptions): Promise<string | undefined> {
   const { spec, pid, state } = managed;
   if (pid === undefined || state !== 'running') return state;
   if (process.platform !== 'linux') return 'only Linux lets two processes share a port';
-  const isReady = await nextReadiness(spec, options, { pid, own: 2 });
+  const isReady = readinessOf(spec, options);
   await using _migration = await migrateConnections();
   return await managed.overlap({ ...options, isReady }, isUserspaceProxy(spec) ? [`--replaces-pid=${pid}`] : []);
 }
@@ -69,8 +65,7 @@ export async function replaceProcess(managed: ManagedProcess, options: ReplaceOp
       return managed.state === 'running' ? `${failure}; the old process keeps running` : failure;
   }
   await managed.stop(graceMs);
-  const isReady = await nextReadiness(spec, options, { pid: process.pid, own: 1 });
   if (!isWanted()) return 'stopped';
   managed.start();
-  return await managed.waitUntilReady({ ...options, isReady });
+  return await managed.waitUntilReady({ ...options, isReady: readinessOf(spec, options) });
 }

@@ -1,7 +1,14 @@
 import { once } from 'node:events';
 import { connect, type NetConnectOpts } from 'node:net';
 import { findCondition, wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
-import { clientTlsOptions, messageOf, RenewedConnections, timeoutSignal, type DynamicTls } from '@naru/component';
+import {
+  clientTlsOptions,
+  messageOf,
+  PID_HEADER,
+  RenewedConnections,
+  timeoutSignal,
+  type DynamicTls,
+} from '@naru/component';
 import { Agent, request } from 'undici';
 import type { ClusterOptions } from '../spec/options.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
@@ -52,8 +59,8 @@ export class HealthProbe implements AsyncDisposable {
     return new HealthProbe(endpoints, await watchCredentials(endpoints, stop.signal), stop);
   }
 
-  async isHealthy(spec: Pick<ProcessSpec, 'role' | 'healthUrl'>): Promise<boolean> {
-    return await passesHealthCheck(spec.healthUrl, (spec.role === 'kv' ? this.#store : this.#cluster).current);
+  async isHealthy(spec: Pick<ProcessSpec, 'role' | 'healthUrl'>, pid?: number): Promise<boolean> {
+    return await passesHealthCheck(spec.healthUrl, pid, (spec.role === 'kv' ? this.#store : this.#cluster).current);
   }
 
   async whyUnhealthy({ role, healthUrl }: ProcessSpec): Promise<string | undefined> {
@@ -131,11 +138,11 @@ export class HealthProbe implements AsyncDisposable {
   }
 }
 
-/** Whether the health check at `healthUrl` passes; see `ProcessSpec.healthUrl`. */
-export async function passesHealthCheck(healthUrl: string, dispatcher?: Agent): Promise<boolean> {
+/** Whether the health check at `healthUrl` passes; see `ProcessSpec.healthUrl`. With a `pid`, that process must be the one to answer. */
+export async function passesHealthCheck(healthUrl: string, pid?: number, dispatcher?: Agent): Promise<boolean> {
   if (healthUrl.startsWith('unix:')) return await acceptsConnections({ path: healthUrl.slice('unix:'.length) });
   // Try a TCP connection first: it usually fails during startup, and is much cheaper than an HTTP request.
-  return (await isListening(healthUrl)) && (await statusOf(healthUrl, dispatcher)) === 200;
+  return (await isListening(healthUrl)) && (await statusOf(healthUrl, dispatcher, pid)) === 200;
 }
 
 /** Why the health check at `healthUrl` fails, with the names of the failed checks; undefined if it passes. */
@@ -161,12 +168,20 @@ export async function isListening(url: string): Promise<boolean> {
   return await acceptsConnections({ host: hostname, port: Number(port) });
 }
 
-async function statusOf(url: string, dispatcher: Agent | undefined): Promise<number | undefined> {
+/** Undefined without a response, or with one from another process than `pid`. */
+async function statusOf(url: string, dispatcher: Agent | undefined, pid?: number): Promise<number | undefined> {
   try {
     using signal = timeoutSignal(HEALTH_TIMEOUT_MS);
-    const { statusCode, body } = await request(url, { signal, ...(dispatcher === undefined ? {} : { dispatcher }) });
-    await body.dump();
-    return statusCode;
+    const headers = pid === undefined ? {} : { [PID_HEADER]: String(pid) };
+    // A connection that stayed open would lead every check to the same process.
+    const response = await request(url, {
+      signal,
+      headers,
+      reset: pid !== undefined,
+      ...(dispatcher && { dispatcher }),
+    });
+    await response.body.dump();
+    return response.headers[PID_HEADER] === headers[PID_HEADER] ? response.statusCode : undefined;
   } catch {
     return undefined;
   }

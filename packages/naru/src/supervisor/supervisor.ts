@@ -28,7 +28,8 @@ import { isListening } from './health.ts';
 
 /** The health checks that the supervisor runs. */
 export interface Probe {
-  isHealthy(spec: ProcessSpec): Promise<boolean>;
+  /** With a `pid`, the answer of another process on the same port does not count. */
+  isHealthy(spec: ProcessSpec, pid?: number): Promise<boolean>;
   /** Undefined if the process is healthy. */
   whyUnhealthy(spec: ProcessSpec): Promise<string | undefined>;
   /** Names of the nodes that are Ready. */
@@ -382,8 +383,7 @@ export class Supervisor implements AsyncDisposable {
 
   #replaceOptions({ spec: { name } }: ManagedProcess, timeoutMs: number): Parameters<typeof replaceProcess>[1] {
     return {
-      isHealthy: async (spec) => (await this.#probe?.isHealthy(spec)) === true,
-      all: [...this.#processes.values()].map(({ spec }) => spec),
+      isHealthy: async (spec, pid) => (await this.#probe?.isHealthy(spec, pid)) === true,
       logFile: this.logFile(name),
       isWanted: () => this.#processes.has(name) && !this.#stop.signal.aborted,
       timeoutMs,

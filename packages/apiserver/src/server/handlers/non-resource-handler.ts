@@ -1,5 +1,6 @@
 import {
   buildInfo,
+  confirmPid,
   healthEndpoints,
   healthMetricsOf,
   runHealthChecks,
@@ -74,6 +75,7 @@ export class NonResourceHandler {
       case 'readyz': {
         const answer = await runHealthChecks({ endpoint: root, check: rest.join('/'), query }, checks(root), metrics);
         if (answer === undefined) return false;
+        confirmPid(request.raw, response);
         response.writeHead(answer.code, plainText);
         response.end(answer.text);
         return true;

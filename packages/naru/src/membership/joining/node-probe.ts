@@ -15,8 +15,8 @@ export class NodeProbe implements Probe {
     this.#node = node;
   }
 
-  async isHealthy({ healthUrl }: ProcessSpec): Promise<boolean> {
-    return await passesHealthCheck(healthUrl);
+  async isHealthy({ healthUrl }: ProcessSpec, pid?: number): Promise<boolean> {
+    return await passesHealthCheck(healthUrl, pid);
   }
 
   async whyUnhealthy({ healthUrl }: ProcessSpec): Promise<string | undefined> {
