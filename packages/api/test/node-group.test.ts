@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
-import { formatNodeGroup, nodesOfGroups, parseNodeGroup, type NodeGroup } from '../src/node-group.ts';
+import { formatNodeGroup, nodesOfGroups, parseNodeGroup, type NodeGroup } from '../src/naru/node-group.ts';
 
 await t.test('a group is parsed in any order of its fields, and formatted back', async (t) => {
   const text =

@@ -1,7 +1,7 @@
 /** Groups of hollow nodes, and the text forms of a node's labels, taints and capacity. */
-import type { KubeObject, Taint } from './object.ts';
-import { tryParseQuantity } from './quantity.ts';
-import { isDns1123Label, isQualifiedName, isValidLabelValue } from './validation.ts';
+import type { KubeObject, Taint } from '../object.ts';
+import { tryParseQuantity } from '../quantity.ts';
+import { isDns1123Label, isQualifiedName, isValidLabelValue } from '../validation.ts';
 
 /** Hollow nodes with the same settings. */
 export interface NodeGroup {

@@ -1,5 +1,5 @@
 /** The pool of LAN addresses for LoadBalancer Services, which the controller manager allocates and kube-proxy announces. */
-import { cidrSize, formatIp, maskedCidr, parseCidr, parseIp, type IpRange } from './ip.ts';
+import { cidrSize, formatIp, maskedCidr, parseCidr, parseIp, type IpRange } from '../ip.ts';
 
 /** The Lease that publishes the pool, and records which node announces each address. It exists only while there is a pool. */
 export const LOAD_BALANCER_LEASE = { namespace: 'kube-system', name: 'naru-load-balancer' } as const;
