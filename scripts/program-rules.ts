@@ -19,7 +19,6 @@ const spawners: Readonly<Record<string, readonly string[]>> = {
   ],
   'the process shares a file descriptor, or streams binary data': [
     'component/src/directory-lock.ts',
-    'naru/src/host/containerd/containerd-images.ts',
     'naru/src/host/docker-cli.ts',
     'naru/src/host/registries/loopback-relay.ts',
     'naru/src/process/node-cleanup.ts',

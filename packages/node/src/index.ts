@@ -43,7 +43,7 @@ export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slice
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
 export { findProxy, nativeProxies, type FoundProxy, type NativeProxyName } from './native-proxies.ts';
 export { findProgram, hasProgram, withSystemPath } from './programs.ts';
-export { BULK_TIMEOUT_MS, runProgram, tryProgramSync, type ProgramError } from './run-program.ts';
+export { BULK_TIMEOUT_MS, runProgram, streamProgram, tryProgramSync, type ProgramError } from './run-program.ts';
 
 // Released exports that have moved. Import them from @naru/api.
 export { DEFAULT_REGISTRY, locateImage, parseImage } from '@naru/api/image-reference';

@@ -1,7 +1,7 @@
 /** Runs a program to its end. */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { pipeline, type Readable } from 'node:stream';
+import { pipeline, Readable } from 'node:stream';
 
 /** A deadline only ends a program that hangs, so it is far above what a slow, loaded machine needs. */
 const TIMEOUT_MS = 10 * 60_000;
@@ -22,7 +22,7 @@ interface RunOptions {
   readonly signal?: AbortSignal | undefined;
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
-  readonly input?: string | Readable | undefined;
+  readonly input?: string | Buffer | Readable | undefined;
   /** Receives the lines of stdout, which is then not collected. */
   readonly onLine?: (line: string) => void;
   readonly onSpawn?: (pid: number) => void;
@@ -59,7 +59,11 @@ export class ProgramError extends Error {
   }
 }
 
-function awaitEnding(child: ChildProcess, { timeoutMs = TIMEOUT_MS, signal, onLine }: RunOptions): Promise<Ending> {
+function awaitEnding(
+  child: ChildProcess,
+  { timeoutMs = TIMEOUT_MS, signal, onLine }: RunOptions,
+  readsStdout = true,
+): Promise<Ending> {
   const { promise, resolve } = Promise.withResolvers<Ending>();
   const output = { stdout: '', stderr: '' };
   let error: Error | undefined;
@@ -87,7 +91,7 @@ function awaitEnding(child: ChildProcess, { timeoutMs = TIMEOUT_MS, signal, onLi
     });
   collect('stderr');
   if (onLine && child.stdout) createInterface(child.stdout).on('line', onLine);
-  else collect('stdout');
+  else if (readsStdout) collect('stdout');
   child.on('error', (cause) => resolve({ error: cause }));
   child.on('close', (status, killedBy) => resolve({ ...output, status, signal: killedBy, error }));
   return promise.finally(() => {
@@ -106,15 +110,32 @@ export async function runProgram(
   let child: ChildProcess;
   try {
     if (signal?.aborted === true) throw new Error('it was canceled');
-    child = spawn(program, args, { cwd, env });
+    child = spawn(program, args, { cwd, env, windowsHide: true });
   } catch (error) {
     throw new ProgramError(program, args, { error: error as Error });
   }
   if (child.pid !== undefined) onSpawn?.(child.pid);
   // A program that does not get all of its input reports the failure itself.
-  if (typeof input === 'string') child.stdin?.on('error', () => undefined).end(input || undefined);
+  if (!(input instanceof Readable)) child.stdin?.on('error', () => undefined).end(input || undefined);
   else if (child.stdin) pipeline(input, child.stdin, () => undefined);
   return outputOf(program, args, await awaitEnding(child, options));
+}
+
+/** Like `runProgram`, for large or binary output. Yields stdout, and stops the program if the caller stops reading. */
+export async function* streamProgram(
+  program: string,
+  args: readonly string[],
+  { env, timeoutMs = BULK_TIMEOUT_MS }: Pick<RunOptions, 'env' | 'timeoutMs'> = {},
+): AsyncGenerator<Buffer> {
+  using child = spawn(program, args, { env, stdio: ['ignore', 'pipe', 'pipe'], windowsHide: true });
+  const ending = awaitEnding(child, { timeoutMs }, false);
+  try {
+    yield* child.stdout as AsyncIterable<Buffer>;
+  } catch (error) {
+    // The deadline destroys the stream, and the ending then has the reason.
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_STREAM_PREMATURE_CLOSE') throw error;
+  }
+  outputOf(program, args, await ending);
 }
 
 /** Like `runProgram`, for a caller that cannot wait asynchronously. */

@@ -2,7 +2,7 @@
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
+import { runProgram, streamProgram, type ProgramError } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 
 /** A running `docker` command. The caller must read both output streams. */
@@ -24,6 +24,12 @@ export function eachLine(stream: Readable, use: (line: string) => void): void {
   createInterface({ input: stream }).on('line', use);
 }
 
+const NOT_INSTALLED = 'docker is not installed';
+
+function refusalOf([command]: readonly string[], cause: ProgramError): RefusedError {
+  return new RefusedError(cause.code === 'ENOENT' ? NOT_INSTALLED : `docker ${command}: ${cause.reason}`, { cause });
+}
+
 export class DockerCli {
   readonly #env: NodeJS.ProcessEnv;
 
@@ -31,13 +37,14 @@ export class DockerCli {
     this.#env = env;
   }
 
+  /** Starts a command without a deadline, such as one that follows the cluster or relays a user's command. */
   start(args: readonly string[], { input = Buffer.alloc(0), ignoresCtrlC = false }: StartOptions = {}): DockerProcess {
     const child = spawn('docker', args, { env: this.#env, detached: ignoresCtrlC, windowsHide: true });
     // A command that exits without reading its input reports the reason itself.
     child.stdin.on('error', () => undefined);
     const exited = new Promise<number>((resolve, reject) => {
       child.once('error', (cause: NodeJS.ErrnoException) => {
-        const problem = cause.code === 'ENOENT' ? 'docker is not installed' : `failed to run docker: ${cause.message}`;
+        const problem = cause.code === 'ENOENT' ? NOT_INSTALLED : `failed to run docker: ${cause.message}`;
         reject(new RefusedError(problem, { cause }));
       });
       child.once('close', (code) => resolve(code ?? 1));
@@ -54,8 +61,11 @@ export class DockerCli {
   }
 
   /** @returns the command's stdout @throws RefusedError with Docker's message */
-  async output(args: readonly string[], input?: Buffer): Promise<string> {
-    return await text(this.#read(args, input));
+  async output(args: readonly string[], options: { input?: Buffer; timeoutMs?: number } = {}): Promise<string> {
+    const { stdout } = await runProgram('docker', args, { ...options, env: this.#env }).catch((cause: ProgramError) => {
+      throw refusalOf(args, cause);
+    });
+    return stdout;
   }
 
   /** The command's stdout. The stream fails with Docker's message if the command does. */
@@ -77,13 +87,11 @@ export class DockerCli {
     }
   }
 
-  async *#read(args: readonly string[], input: Buffer = Buffer.alloc(0)): AsyncGenerator<Buffer> {
-    const { child, exited } = this.start(args, { input });
-    const result = Promise.all([exited, text(child.stderr)]);
-    // It is awaited only after the output has been read.
-    result.catch(() => undefined);
-    yield* child.stdout as AsyncIterable<Buffer>;
-    const [status, message] = await result;
-    if (status !== 0) throw new RefusedError(`docker ${args[0]}: ${message.trim() || `exit status ${status}`}`);
+  async *#read(args: readonly string[]): AsyncGenerator<Buffer> {
+    try {
+      yield* streamProgram('docker', args, { env: this.#env });
+    } catch (error) {
+      throw refusalOf(args, error as ProgramError);
+    }
   }
 }

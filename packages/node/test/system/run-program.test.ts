@@ -1,6 +1,7 @@
+import { buffer } from 'node:stream/consumers';
 import { Readable } from 'node:stream';
 import t from '@naru/testkit/tap';
-import { runProgram, runProgramSync, tryProgramSync } from '../../src/run-program.ts';
+import { runProgram, runProgramSync, streamProgram, tryProgramSync } from '../../src/run-program.ts';
 
 const sh = async (script: string, options?: Parameters<typeof runProgram>[2]) =>
   await runProgram('sh', ['-c', script], options);
@@ -35,3 +36,15 @@ await t.test('a program is stopped at its deadline, at the limit of its output, 
   await t.rejects(sh('trap "" TERM; echo; exec sleep 1000', options), /failed: it was canceled$/u);
   await t.rejects(sh('true', options), /failed: it was canceled$/u);
 });
+
+await t.test(
+  "streamProgram yields binary output, and fails with the program's stderr or at its deadline",
+  async (t) => {
+    const read = async (script: string, timeoutMs = 60_000): Promise<Buffer> =>
+      await buffer(streamProgram('sh', ['-c', script], { timeoutMs }));
+    t.strictSame([...(await read(String.raw`printf '\377\000'`))], [255, 0]);
+    await t.rejects(read('echo part; echo broken >&2; exit 3'), { code: 3, message: /failed: broken$/u });
+    await t.rejects(read('exec sleep 600', 50), /failed: it did not finish within 0.05s$/u);
+    await t.rejects(buffer(streamProgram('no-such-program', [])), { code: 'ENOENT' });
+  },
+);

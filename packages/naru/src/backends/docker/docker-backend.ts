@@ -4,6 +4,7 @@
  */
 import { addAbortListener } from 'node:events';
 import { UsageError } from '@naru/component';
+import { BULK_TIMEOUT_MS } from '@naru/node';
 import { formatFlags } from '../../base/command-line.ts';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
@@ -56,7 +57,7 @@ async function reset(cluster: DockerCluster, original: string | undefined, conte
     if ((await cluster.container()) !== undefined) await docker.output(['rm', '--force', name]);
     await removeNetwork(docker, name);
     if ((await docker.inspect('volume', name)) !== undefined) {
-      await docker.output(['volume', 'rm', name]);
+      await docker.output(['volume', 'rm', name], { timeoutMs: BULK_TIMEOUT_MS });
       context.print(`deleted the volume ${name}, including any scheduled backups`);
     } else if (record.options !== undefined) context.remark(`warning: this Docker engine has no volume ${name}`);
   } else context.print(`kept the cluster, which belongs to ${original}`);

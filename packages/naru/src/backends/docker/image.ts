@@ -5,11 +5,12 @@
 import { createHash } from 'node:crypto';
 import { globSync, readFileSync, statSync } from 'node:fs';
 import { join, sep } from 'node:path';
+import { makeBundles } from '@naru/bundler';
+import { BULK_TIMEOUT_MS } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
 import { isSource, root } from '../../base/installation.ts';
 import type { DockerCli } from '../../host/docker-cli.ts';
 import { tar } from '../../host/images/oci-archive.ts';
-import { makeBundles } from '@naru/bundler';
 
 export const INSTALL_DIR = '/opt/naru';
 /** Entries of the package that no program reads. */
@@ -59,7 +60,10 @@ function clusterRecipe(base: string): ImageRecipe {
 export async function buildImage(docker: DockerCli, { tag, context }: ImageRecipe): Promise<void> {
   try {
     // On the host's network, the build also reaches a proxy or a package mirror on the host's loopback.
-    await docker.output(['build', '--network=host', '--force-rm', `--tag=${tag}`, '-'], context);
+    await docker.output(['build', '--network=host', '--force-rm', `--tag=${tag}`, '-'], {
+      input: context,
+      timeoutMs: BULK_TIMEOUT_MS,
+    });
   } catch (cause) {
     const output = (cause as Error).message.split('\n').slice(-ERROR_LINES_MAX).join('\n');
     throw new RefusedError(`failed to build the image ${tag}:\n${output}`, { cause });

@@ -3,6 +3,7 @@ import { mkdir, realpath } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { UsageError } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { BULK_TIMEOUT_MS } from '@naru/node';
 import { formatFlags } from '../../base/command-line.ts';
 import { RefusedError } from '../../base/errors.ts';
 import { onEachSignal, SECOND_CTRL_C } from '../../base/stop-signals.ts';
@@ -126,7 +127,7 @@ async function createContainer(
       ...formatFlags(hostFiles.flags, OWN_FLAGS),
     ]),
   ]);
-  if (hostFiles.archive !== undefined) await docker.output(['cp', '-', `${name}:/`], hostFiles.archive);
+  if (hostFiles.archive !== undefined) await docker.output(['cp', '-', `${name}:/`], { input: hostFiles.archive });
 }
 
 /** @throws RefusedError, with the remedy if a port is in use */
@@ -185,7 +186,9 @@ async function follow(
   }
   await exited;
   // `naru reset` removes the container.
-  return (await cluster.container()) === undefined ? 0 : Number(await docker.output(['wait', name]));
+  return (await cluster.container()) === undefined
+    ? 0
+    : Number(await docker.output(['wait', name], { timeoutMs: BULK_TIMEOUT_MS }));
 }
 
 export async function launch(cluster: DockerCluster, request: UpRequest, context: CommandContext): Promise<number> {

@@ -1,11 +1,8 @@
 /** Manages a containerd's images with `ctr`, because CRI can neither import an image nor remove only one of its names. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import type { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import { locateImage, repositoryOf } from '@naru/api';
-import { BULK_TIMEOUT_MS, importMarkerOf, runProgram, type ProgramError } from '@naru/node';
+import { BULK_TIMEOUT_MS, importMarkerOf, runProgram, streamProgram, type ProgramError } from '@naru/node';
 import { containerdSocket } from '../../spec/host-runtime.ts';
 import { nativePlatform } from '../images/built-in-images.ts';
 import type { ImageStore } from '../images/image-store.ts';
@@ -74,11 +71,11 @@ export function containerdImages(node: string, socket: string): ImageStore {
     async *save(name) {
       const flags = [...(await localFlag('export')), `--platform=${nativePlatform()}`];
       const args = [...imagesCommand(socket), 'export', ...flags, '-', name];
-      using child = spawn('ctr', args, { stdio: ['ignore', 'pipe', 'pipe'] });
-      const failure = Promise.all([text(child.stderr), once(child, 'close')]).then(([stderr]) => stderr.trim(), String);
-      yield* child.stdout as AsyncIterable<Buffer>;
-      const message = await failure;
-      if (child.exitCode !== 0) throw new Error(message);
+      try {
+        yield* streamProgram('ctr', args);
+      } catch (cause) {
+        throw new Error((cause as ProgramError).reason, { cause });
+      }
     },
     async remove(name) {
       const unneeded = referencesToRemove(await references(), name);
