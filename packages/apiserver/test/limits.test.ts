@@ -97,6 +97,21 @@ await t.test('a request that exceeds its timeout gets 504', async (t) => {
   t.match(await events, /^(?:\{"type":"ADDED",.*\n)+$/u, 'the watch ends without an error event');
 });
 
+await t.test('the deletion of a collection stops when its request ends, and a retry completes it', async (t) => {
+  const many = `${configMaps}?labelSelector=many`;
+  for (let i = 0; i < 400; i++)
+    await api.request('POST', configMaps, { body: { metadata: { name: `many-${i}`, labels: { many: '' } } } });
+  const { body } = await api.request('GET', many);
+  const deletion = api.open('DELETE', many).on('error', () => undefined);
+  deletion.end();
+  for await (const _ of api.watch(`${many}&watch=true&resourceVersion=${body.metadata.resourceVersion}`)) break;
+  deletion.destroy();
+  await api.server.writes.drained();
+  t.notSame((await api.request('GET', many)).body.items, []);
+  t.equal((await api.request('DELETE', many)).status, 200);
+  t.strictSame((await api.request('GET', many)).body.items, []);
+});
+
 await t.test('during the shutdown delay, readiness fails and requests are still served', async (t) => {
   const api = await ApiFixture.start(store, { shutdownDelayMs: 1500 });
   let watchEnded = false;

@@ -375,7 +375,8 @@ export class ResourceHandler {
     const worker = async (): Promise<void> => {
       for (const { namespace, name } of pending) {
         try {
-          await deleteObject(registry, name, options, { ...context, namespace });
+          // This stops once the request has ended. Otherwise a client's retry after a timeout would compete for the same objects.
+          await request.work.call(async () => await deleteObject(registry, name, options, { ...context, namespace }));
         } catch (error) {
           if (!isGoneAlready(error)) throw error;
         }
