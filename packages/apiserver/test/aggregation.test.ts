@@ -40,6 +40,8 @@ const watchers = new Set<ServerResponse>();
 const seen: { url: string; headers: IncomingMessage['headersDistinct']; peer: string | undefined }[] = [];
 let isHealthy = true;
 let revision = 1;
+/** The server's OpenAPI documents are delayed until this resolves. */
+const openApiReady = Promise.withResolvers<void>();
 
 const resourceList = {
   kind: 'APIResourceList',
@@ -102,6 +104,7 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
   });
   if (!isHealthy || seen.at(-1)?.peer === 'cut-off') return json(response, 500, {});
   if (pathname === `/apis/${group}/v1`) return json(response, 200, resourceList);
+  if (pathname.startsWith('/openapi/')) await openApiReady.promise;
   if (pathname === '/openapi/v3')
     return json(response, 200, {
       paths: { [`apis/${group}/v1`]: { serverRelativeURL: `/openapi/v3/apis/${group}/v1?hash=ABC` } },
@@ -352,6 +355,12 @@ await t.test('the Available condition gives the reason for an outage', async (t)
   t.notMatch(await metrics(), /^apiserver_request_total.*code="503"/mu);
   isHealthy = true;
   t.match(await available(`v1.${group}`, 'Passed'), { status: 'True', message: 'all checks passed' });
+  t.match(
+    (await ok(200, 'GET', '/apis', aggregated)).body.items?.find(({ metadata }) => metadata.name === group),
+    { versions: [{ freshness: 'Current' }] },
+    'discovery is current once the condition is true, without waiting for OpenAPI',
+  );
+  openApiReady.resolve();
   await ok(200, 'PATCH', `${slices}/zoo-1`, { body: { endpoints: [] }, ...merge });
   await available(`v1.${group}`, 'MissingEndpoints');
   await ok(200, 'PATCH', `${slices}/zoo-1`, { body: { endpoints: [here] }, ...merge });
@@ -489,6 +498,7 @@ await t.test('discovery and OpenAPI include the extension API', async (t) => {
       },
     ],
   });
+  await eventually(async () => (await api.request('GET', '/openapi/v3')).text.includes(group));
   const index = await ok(200, 'GET', '/openapi/v3');
   t.match((JSON.parse(index.text) as { paths: unknown }).paths, {
     [`apis/${group}/v1`]: { serverRelativeURL: `/openapi/v3/apis/${group}/v1?hash=ABC` },

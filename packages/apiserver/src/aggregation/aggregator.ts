@@ -46,7 +46,7 @@ import { AutoRegistration } from './auto-registration.ts';
 import { availabilityOf } from './availability.ts';
 import { AvailabilityMetrics } from './availability-metrics.ts';
 import type { RemoteGroupVersion } from '../server/handlers/merged-documents.ts';
-import { RemoteApi, type RemoteDiscovery } from './remote-api.ts';
+import { RemoteApi, type RemoteOpenApi } from './remote-api.ts';
 import { userHeaders } from './remote-client.ts';
 import type { ServiceResolver } from '../webhook/service-resolver.ts';
 
@@ -76,8 +76,9 @@ interface ForwardedRequest {
 
 interface Remote {
   readonly api: RemoteApi;
-  discovery: RemoteDiscovery | undefined;
-  /** Whether the last discovery attempt succeeded. Otherwise `discovery` is stale. */
+  resources: readonly object[];
+  openApi?: RemoteOpenApi;
+  /** Whether the last discovery attempt succeeded. Otherwise `resources` is stale. */
   isCurrent: boolean;
   /** The message of the failed discovery check that this server last wrote; undefined once a check has another result. */
   reportedFailure?: string | undefined;
@@ -153,7 +154,7 @@ export class Aggregator {
     } else {
       const { certificate, resolver } = this.#options;
       const api = new RemoteApi({ apiService, certificate, resolver, now: () => realTime(this.#options.clock).now() });
-      this.#remotes.set(name, { api, discovery: undefined, isCurrent: false });
+      this.#remotes.set(name, { api, resources: [], isCurrent: false });
       void before?.api[Symbol.asyncDispose]();
     }
     this.#options.onChange();
@@ -193,23 +194,37 @@ export class Aggregator {
     const available = await availabilityOf(apiService, { store: stack.caches, certificate, resolver });
     this.#availability.checked(name, available);
     const remote = this.#remotes.get(name);
+    // A client that sees the condition expects the resources in discovery. OpenAPI can be slow, and comes last.
+    const failure = remote && (await this.#discover(remote, available.status === 'True'));
     const failedCheck = available.reason === 'FailedDiscoveryCheck' ? available.message : undefined;
     if (failedCheck === undefined || !this.#isOverruled(name)) {
       const isWritten = await this.#writeCondition(name, available);
       if (remote !== undefined && (isWritten || failedCheck === undefined)) remote.reportedFailure = failedCheck;
     }
     if (remote === undefined) return;
-    const before = [remote.discovery, remote.isCurrent];
-    let failure: unknown;
-    try {
-      if (available.status === 'True') remote.discovery = await remote.api.discover();
-    } catch (error) {
-      failure = error;
-    }
-    remote.isCurrent = available.status === 'True' && failure === undefined;
-    if (!equalJson(before, [remote.discovery, remote.isCurrent])) this.#options.onChange();
-    if (available.reason === 'FailedDiscoveryCheck') throw new Error(available.message);
+    if (failedCheck !== undefined) throw new Error(failedCheck);
     if (failure !== undefined) throw failure;
+    if (remote.isCurrent) this.#update(remote, { openApi: await remote.api.openApi() });
+  }
+
+  /** @returns the error if the resources of an available server cannot be fetched */
+  async #discover(remote: Remote, isAvailable: boolean): Promise<unknown> {
+    try {
+      this.#update(
+        remote,
+        isAvailable ? { resources: await remote.api.resources(), isCurrent: true } : { isCurrent: false },
+      );
+      return undefined;
+    } catch (error) {
+      this.#update(remote, { isCurrent: false });
+      return error;
+    }
+  }
+
+  #update(remote: Remote, change: Partial<Pick<Remote, 'resources' | 'openApi' | 'isCurrent'>>): void {
+    const before = [remote.resources, remote.openApi, remote.isCurrent];
+    Object.assign(remote, change);
+    if (!equalJson(before, [remote.resources, remote.openApi, remote.isCurrent])) this.#options.onChange();
   }
 
   /**
@@ -304,22 +319,22 @@ export class Aggregator {
    */
   async openApiV3(path: string): Promise<object | undefined> {
     const remote = this.#remoteOf(path);
-    if (remote?.discovery?.openApiV3 === undefined || !isUsable(remote)) return undefined;
-    return await remote.api.document(remote.discovery.openApiV3.serverRelativeURL).catch(() => undefined);
+    if (remote?.openApi?.openApiV3 === undefined || !isUsable(remote)) return undefined;
+    return await remote.api.document(remote.openApi.openApiV3.serverRelativeURL).catch(() => undefined);
   }
 
   /** The group versions of extension API servers, for discovery. */
   groupVersions(): RemoteGroupVersion[] {
-    return [...this.#remotes.values()].map(({ api, discovery, isCurrent }) => {
+    return [...this.#remotes.values()].map(({ api, resources, openApi, isCurrent }) => {
       const { groupPriorityMinimum = 0, versionPriority = 0 } = api.apiService.spec ?? {};
       return {
         ...api.groupVersion,
         groupPriority: groupPriorityMinimum,
         versionPriority,
-        resources: discovery?.resources ?? [],
+        resources,
         isCurrent,
-        openApiV3: discovery?.openApiV3,
-        openApiV2: discovery?.openApiV2,
+        openApiV3: openApi?.openApiV3,
+        openApiV2: openApi?.openApiV2,
       };
     });
   }

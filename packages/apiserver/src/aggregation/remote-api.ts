@@ -14,9 +14,7 @@ const DOCUMENT_TIMEOUT_MS = 10_000;
 /** Maximum size of a discovery or OpenAPI document. */
 const DOCUMENT_BYTES_MAX = 16 * 1024 * 1024;
 
-export interface RemoteDiscovery {
-  /** The resources in aggregated discovery format. */
-  readonly resources: readonly object[];
+export interface RemoteOpenApi {
   /** The group version's entry in the `/openapi/v3` index, if any. */
   readonly openApiV3: { readonly serverRelativeURL: string } | undefined;
   /** The server's whole `/openapi/v2` document, if any. */
@@ -95,19 +93,20 @@ export class RemoteApi {
     return JSON.parse(text) as Record<string, unknown>;
   }
 
-  /** Fetches the resource list and the OpenAPI documents. @throws Error if the resource list cannot be fetched. */
-  async discover(): Promise<RemoteDiscovery> {
+  /** Fetches the resources, in aggregated discovery format. @throws Error. */
+  async resources(): Promise<readonly object[]> {
     const list = await this.document(this.path);
     if (list === undefined) throw new Error(`${this.path} was not found`);
+    return aggregatedResources((list['resources'] ?? []) as LegacyResource[], this.groupVersion);
+  }
+
+  /** Fetches the OpenAPI documents, which are optional. */
+  async openApi(): Promise<RemoteOpenApi> {
     const v3 = await this.document('/openapi/v3').catch(() => undefined);
     const paths = (v3?.['paths'] ?? {}) as Record<string, { serverRelativeURL?: string }>;
     const { serverRelativeURL } = paths[this.path.slice(1)] ?? {};
     const openApiV2 = await this.document('/openapi/v2').catch(() => undefined);
-    return {
-      resources: aggregatedResources((list['resources'] ?? []) as LegacyResource[], this.groupVersion),
-      openApiV3: serverRelativeURL === undefined ? undefined : { serverRelativeURL },
-      openApiV2,
-    };
+    return { openApiV3: serverRelativeURL === undefined ? undefined : { serverRelativeURL }, openApiV2 };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
