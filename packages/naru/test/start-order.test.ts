@@ -60,7 +60,8 @@ await t.test('an API server listens at once, unless it starts beside a running o
   });
   const none = async (): Promise<never[]> => await Promise.resolve([]);
   await supervisor.start({
-    isHealthy: async () => await Promise.resolve(true),
+    // The port is healthy, but a successor never answers on it.
+    isHealthy: async (_, pid) => await Promise.resolve(pid === undefined),
     whyUnhealthy: async () => await Promise.resolve('down'),
     readyNodes: none,
     storeStatus: none,
