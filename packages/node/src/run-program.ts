@@ -127,13 +127,16 @@ export async function* streamProgram(
   args: readonly string[],
   { env, timeoutMs = BULK_TIMEOUT_MS }: Pick<RunOptions, 'env' | 'timeoutMs'> = {},
 ): AsyncGenerator<Buffer> {
-  using child = spawn(program, args, { env, stdio: ['ignore', 'pipe', 'pipe'], windowsHide: true });
+  // The bundler imports this file on Node 22, which lacks `using`.
+  const child = spawn(program, args, { env, stdio: ['ignore', 'pipe', 'pipe'], windowsHide: true });
   const ending = awaitEnding(child, { timeoutMs }, false);
   try {
     yield* child.stdout as AsyncIterable<Buffer>;
   } catch (error) {
     // The deadline destroys the stream, and the ending then has the reason.
     if ((error as NodeJS.ErrnoException).code !== 'ERR_STREAM_PREMATURE_CLOSE') throw error;
+  } finally {
+    if (child.pid !== undefined && !child.stdout.readableEnded) child.kill();
   }
   outputOf(program, args, await ending);
 }
