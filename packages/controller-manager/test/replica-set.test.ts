@@ -329,6 +329,37 @@ await t.test('the ReplicaSet controller', async (t) => {
   });
 });
 
+await t.test(
+  "a refused pod is retried without backoff when a pod of the Deployment's other ReplicaSet is gone",
+  async (t) => {
+    await using running = await Running.start((context) => [new ReplicaSetController(context, replicaSetKind, 1)]);
+    const { server, client, clock } = running;
+    const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'Deployment', name: 'web', uid: 'd', controller: true }];
+    const create = async (name: string, replicas: number): Promise<void> => {
+      const metadata = { ...replicaSet.metadata, name, ownerReferences };
+      await client.create(replicaSets, { ...replicaSet, metadata });
+      await client.patch(replicaSets, name, 'merge', { spec: { replicas } }, { namespace: 'default' });
+      await settle();
+    };
+    await create('old', 1);
+    server.reactor = ({ method, path }, response) => {
+      if (method !== 'POST' || !path.endsWith('/pods')) return false;
+      response.writeHead(403, { 'content-type': 'application/json' });
+      response.end(JSON.stringify({ kind: 'Status', reason: 'Forbidden', code: 403, message: 'the cluster is full' }));
+      return true;
+    };
+    await create('new', 1);
+    await clock.advance(30_000);
+    server.reactor = undefined;
+    await client.patch(replicaSets, 'old', 'merge', { spec: { replicas: 0 } }, { namespace: 'default' });
+    await settle();
+    t.strictSame(
+      (await running.pods()).map(({ metadata }) => metadata.generateName),
+      ['new-'],
+    );
+  },
+);
+
 await t.test('syncs are delayed only while many pods are not ready, and for at most 500 ms', async (t) => {
   const delay = (status: ReplicaOwnerView['status']): number =>
     batchDelayMs(view(1000, { status: { observedGeneration: 1, replicas: 1000, ...status } }));

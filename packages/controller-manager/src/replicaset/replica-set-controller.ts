@@ -1,5 +1,6 @@
 import {
   controllerOf,
+  findCondition,
   formatTime,
   isBeingDeleted,
   keyOf,
@@ -65,7 +66,26 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
         this.#newlyReady.set(key, (this.#newlyReady.get(key) ?? 0) + 1);
         this.#enqueueBatched(key);
       },
+      deleted: (pod) => this.#retrySiblings(pod),
     });
+  }
+
+  /**
+   * In a full cluster, a rollout's new pod is refused until an old one is gone. Each event of the new ReplicaSet's own pods
+   * fails again meanwhile and doubles its backoff, which can reach minutes within a second.
+   */
+  #retrySiblings(removed: Stored<Pod>): void {
+    const owner = this.#owned.ownerOf(removed);
+    if (owner === undefined) return;
+    for (const sibling of this.#withSiblings(owner))
+      if (findCondition(this.#kind.view(sibling).status.conditions, 'ReplicaFailure') !== undefined)
+        this.queue.add(keyOf(sibling));
+  }
+
+  /** The owner and the others with the same controller, such as a Deployment's old and new ReplicaSets. */
+  #withSiblings(owner: Stored<T>): readonly Stored<T>[] {
+    const uid = controllerOf(owner)?.uid;
+    return uid === undefined ? [owner] : this.#owners.byIndex('controller', uid);
   }
 
   #enqueueBatched(key: string): void {
@@ -106,7 +126,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     active: readonly Stored<Pod>[],
     signal: AbortSignal,
   ): Promise<ReplicaFailure | undefined> {
-    const related = (): ReadonlyMap<string, number> => this.#relatedByNode(owner, active);
+    const related = (): ReadonlyMap<string, number> => this.#relatedByNode(owner);
     const plan = planReplicas(view, active, related, this.context.clock.now());
     switch (plan.type) {
       case 'none':
@@ -128,13 +148,9 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     }
   }
 
-  /** Counts, per node, the active pods of this owner and its siblings, such as a Deployment's old and new ReplicaSets. */
-  #relatedByNode(owner: Stored<T>, active: readonly Stored<Pod>[]): ReadonlyMap<string, number> {
-    const uid = controllerOf(owner)?.uid;
-    const related =
-      uid === undefined
-        ? active
-        : this.#owners.byIndex('controller', uid).flatMap((sibling) => this.#owned.of(sibling).filter(isPodActive));
+  /** Counts, per node, the active pods of this owner and its siblings. */
+  #relatedByNode(owner: Stored<T>): ReadonlyMap<string, number> {
+    const related = this.#withSiblings(owner).flatMap((sibling) => this.#owned.of(sibling).filter(isPodActive));
     const counts = new Map<string, number>();
     for (const { spec } of related) counts.set(spec?.nodeName ?? '', (counts.get(spec?.nodeName ?? '') ?? 0) + 1);
     return counts;
