@@ -116,7 +116,7 @@ await t.test('a full cluster lets workloads replace their pods and roll out, but
   };
   const fill = (deployment: string, hash: string): number => {
     let count = 0;
-    for (; count < 10 && admits({ metadata: pod(deployment, hash) }); count++)
+    for (; count < 10 && admits({ metadata: pod(deployment, hash, `${hash}-${count}`) }); count++)
       observe('ADDED', pod(deployment, hash, `${hash}-${count}`));
     return count;
   };
@@ -135,6 +135,29 @@ await t.test('a full cluster lets workloads replace their pods and roll out, but
   t.notOk(admits({ resource: configMaps, user: operator, oldBytes: 1400 }), 'the reserve of small writes is used up');
   cache.sizeBytes = 1.2 * MIB;
   t.notOk(admits({ resource: replicaSets }), 'the reserve is bounded');
+});
+
+await t.test('a full cluster counts the pods that are being created, unless their creation fails', async (t) => {
+  await using store = await startVirtualStore();
+  const headers = { 'impersonate-user': 'system:kube-controller-manager', 'impersonate-group': 'system:masters' };
+  const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web', uid: 'w', controller: true }];
+  const spec = { containers: [{ name: 'c', image: 'i' }] };
+  const create = async (api: ApiFixture, name: string): Promise<number> =>
+    (await api.request('POST', `${NS}/pods`, { headers, body: { metadata: { name, ownerReferences }, spec } })).status;
+  const disableAdmissionPlugins = ['ServiceAccount'];
+  {
+    await using api = await ApiFixture.start(store, { disableAdmissionPlugins });
+    await api.request('POST', `${NS}/configmaps`, large('a'));
+    await api.request('POST', `${NS}/pods`, { body: { metadata: { name: 'taken' }, spec } });
+    await create(api, 'first');
+  }
+  await using api = await ApiFixture.start(store, { disableAdmissionPlugins, objectQuotaBytes: MIB });
+  t.strictSame([await create(api, 'taken'), await create(api, 'first')], [409, 409]);
+  const statuses = await Promise.all(Array.from({ length: 8 }, async (_, i) => await create(api, `web-${i}`)));
+  t.strictSame(
+    statuses.filter((status) => status !== 403),
+    [201],
+  );
 });
 
 await t.test('updates of a large object do not accumulate in the store or the watch cache', async (t) => {

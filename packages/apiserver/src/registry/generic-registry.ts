@@ -312,16 +312,16 @@ export class GenericRegistry {
     const { quota } = this.#options;
     const { ownWrites } = this.cache;
     const value = encodeObject(toStore);
+    const quotaWrite = {
+      resource: this.resource,
+      metadata: toStore.metadata,
+      user: context.user.name,
+      bytes: value.length,
+      oldBytes,
+    };
     let cost = 0;
     try {
-      if (quota !== undefined && removed === undefined)
-        cost = quota.admit({
-          resource: this.resource,
-          metadata: toStore.metadata,
-          user: context.user.name,
-          bytes: value.length,
-          oldBytes,
-        });
+      if (quota !== undefined && removed === undefined) cost = quota.admit(quotaWrite);
     } catch (error) {
       await transition?.rollback();
       throw error;
@@ -333,6 +333,7 @@ export class GenericRegistry {
       result = await write(this.resource.schema === undefined ? toStoredValue(value) : value);
     } catch (error) {
       ownWrites.cancel(key);
+      quota?.cancel(quotaWrite);
       if (!isTooLarge(error)) throw error;
       // As upstream, an object that is too large loses its managedFields, unless it is applied.
       if (toStore.metadata.managedFields !== undefined && context.fieldManager?.applies !== true) {
@@ -347,7 +348,10 @@ export class GenericRegistry {
     } finally {
       quota?.release(cost);
     }
-    if (!result.succeeded) ownWrites.cancel(key);
+    if (!result.succeeded) {
+      ownWrites.cancel(key);
+      quota?.cancel(quotaWrite);
+    }
     await (result.succeeded ? transition?.commit() : transition?.rollback());
     return { result, value };
   }

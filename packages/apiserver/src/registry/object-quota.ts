@@ -52,6 +52,8 @@ function costOf({ resource, schema }: Counted['resource'], count: number, bytes:
 const usageOf = ({ resource, cache }: Counted): number => costOf(resource, cache.size, cache.sizeBytes);
 const mib = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 const isComponent = (user: string): boolean => /^system:(?!serviceaccount:|anonymous$)/u.test(user);
+const createsPod = ({ resource, oldBytes }: QuotaWrite): boolean =>
+  resource.resource === 'pods' && resource.schema === undefined && oldBytes === undefined;
 
 /** How much of the quota is in use, and how much of the allowance on disk. */
 export type QuotaUsage = Readonly<Record<'memory' | 'disk', { readonly usedBytes: number; readonly bytesMax: number }>>;
@@ -123,14 +125,22 @@ export class ObjectQuota implements ObjectObserver {
     const used = memory.usedBytes + this.#inFlightBytes;
     this.#reserveStart = Math.min(this.#reserveStart, Math.max(used, this.#bytesMax));
     this.#workloadReserveStart ??= this.#reserveStart;
-    if (used + cost > this.#bytesMax && used + cost > this.#limitOf(write))
-      throw newForbidden(resource, metadata.name ?? '', this.#describe(used, disk.usedBytes));
+    if (used + cost > this.#bytesMax) {
+      if (used + cost > this.#limitOf(write))
+        throw newForbidden(resource, metadata.name ?? '', this.#describe(used, disk.usedBytes));
+      if (createsPod(write)) this.#workloads.expect(metadata);
+    }
     this.#inFlightBytes += cost;
     return cost;
   }
 
   release(cost: number): void {
     this.#inFlightBytes -= cost;
+  }
+
+  /** Called if an admitted write has failed. */
+  cancel(write: QuotaWrite): void {
+    if (createsPod(write)) this.#workloads.cancel(write.metadata);
   }
 
   #limitOf(write: QuotaWrite): number {

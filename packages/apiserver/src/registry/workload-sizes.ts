@@ -28,9 +28,24 @@ export class WorkloadSizes {
   readonly #byPod = new Map<string, Workload>();
   /** The keys of the workloads without pods, oldest first. */
   readonly #empty = new Set<string>();
+  /** The names of the pods that count although the cache does not have them yet. */
+  readonly #expected = new Set<string>();
+
+  /** Counts a pod that is being created, so that the other pods of its batch cannot take the same place. */
+  expect(metadata: ObjectMeta): void {
+    if (this.#byPod.has(nameOf(metadata)) || workloadOf(metadata) === undefined) return;
+    this.add(metadata, () => false);
+    this.#expected.add(nameOf(metadata));
+  }
+
+  /** Undoes `expect`. */
+  cancel(metadata: ObjectMeta): void {
+    if (this.#expected.delete(nameOf(metadata))) this.delete(metadata);
+  }
 
   /** Called for each version of a pod. */
   add(metadata: ObjectMeta, hasRoom: () => boolean): void {
+    this.#expected.delete(nameOf(metadata));
     if (this.#byPod.has(nameOf(metadata))) return;
     const key = workloadOf(metadata);
     if (key === undefined) return;
