@@ -9,7 +9,7 @@ import { startStoreCluster } from '../kv/store-cluster.ts';
 import { print } from '../machine.ts';
 import { noSlower, type Row } from '../row.ts';
 
-const LAST_RELEASE = 'b0e0708c';
+const LAST_RELEASE = '5ccc6b48';
 
 type Measure = (commit: string, size: 'full' | 'quick') => Promise<readonly Row[]>;
 

@@ -54,7 +54,7 @@ async function checkObjects(t: Test, cluster: ProcessCluster): Promise<void> {
 }
 
 /** The oldest and the newest release, which the system suite tests. The long suite tests the others. */
-const ENDS = ['29c474f', 'b0e0708c'];
+const ENDS = ['29c474f', '5ccc6b48'];
 
 export async function testStoredData(t: Test, releases: 'ends' | 'between'): Promise<void> {
   using _ = await eventually(reserveTwin, { deadlineMs: 400_000 });

@@ -14,7 +14,7 @@ const commits = {
   '022c0b7a': '022c0b7a28d491b4c65f33bb3266a2f7502d63a4',
   '65c707a0': '65c707a0231904016dc1a0a75667d557c6c97dcb',
   eb81d06e: 'eb81d06e77a048feffce7116fd6da25808f947c5',
-  b0e0708c: 'b0e0708c57ff753687786705e3ff9b1a07b1a400',
+  '5ccc6b48': '5ccc6b483c0cbff0526855b42bdc1395611eedf1',
 } as const;
 
 /** Writes the files of a commit to `dir`. A shallow clone lacks the commit, which is then fetched from its origin. */

@@ -60,5 +60,5 @@ async function upgradeFrom(t: Test, release: string): Promise<void> {
   });
 }
 
-for (const release of ['022c0b7a', '65c707a0', 'eb81d06e', 'b0e0708c'] as const)
+for (const release of ['022c0b7a', '65c707a0', 'eb81d06e', '5ccc6b48'] as const)
   await t.test(`machines of ${release} are upgraded`, async (t) => await upgradeFrom(t, await ensureRelease(release)));
