@@ -64,7 +64,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'kv-raft/server.ts',
     'node/run-program.ts',
   ],
-  'measurements of real durations': ['apiserver/long-work/time-slicer.ts', 'kv-raft/wal/wal.ts'],
+  'measurements of real durations': ['apiserver/long-work/server-work.ts', 'kv-raft/wal/wal.ts'],
   'TLS peers check validity against the real date': ['apiserver/cert-dir.ts', 'kubelet/server/serving-certificate.ts'],
   'names of temporary files': ['kv-raft/backup/store-state.ts', 'node/remove-tree.ts'],
   "a socket's method of that name": ['embedded/in-process-network.ts'],

@@ -7,7 +7,7 @@ import { EtcdError } from '@naru/etcd';
 import { CacheWatcher } from '../src/cache/cache-watcher.ts';
 import { newCachedObject, type CachedObject } from '../src/cache/cached-object.ts';
 import { WatchCache } from '../src/cache/watch-cache.ts';
-import { serverWork } from '../src/long-work/time-slicer.ts';
+import { serverWork } from '../src/long-work/server-work.ts';
 import { ObjectConverter } from '../src/server/negotiation/object-converter.ts';
 import { ProtobufItems, protobufListBody } from '../src/server/handlers/protobuf-response.ts';
 import { encodeObject } from '../src/storage/object-codec.ts';

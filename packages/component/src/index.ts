@@ -98,6 +98,7 @@ export {
   type MainOptions,
 } from './process/run-main.ts';
 export { backoffMs, type BackoffOptions } from './time/backoff.ts';
+export { AbandonedWork, TimeSlicer, type LongWork, type Steps } from './time/time-slicer.ts';
 export { clusterTime, realTime, systemClock } from './time/clock.ts';
 export type { Cancel, Clock, TimerKind, TimerOptions, VirtualTime, Work } from './time/clock.ts';
 export { ExpiringCache } from './time/expiring-cache.ts';

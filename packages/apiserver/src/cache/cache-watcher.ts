@@ -1,6 +1,6 @@
 import { newExpired, type StatusError } from '@naru/api';
 import type { BodyWriter } from '@naru/component/http2';
-import type { Steps } from '../long-work/time-slicer.ts';
+import type { Steps } from '@naru/component';
 import { writeSteps } from '../long-work/write-steps.ts';
 import {
   encodeFrame,

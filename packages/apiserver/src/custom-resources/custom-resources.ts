@@ -22,7 +22,7 @@ import type { EquivalentResources } from '../registry/admission.ts';
 import { loopbackContext } from '../request/request-context.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
 import { WatchCache } from '../cache/watch-cache.ts';
-import { serverWork } from '../long-work/time-slicer.ts';
+import { serverWork } from '../long-work/server-work.ts';
 import { deleteObject } from '../registry/deletion.ts';
 import type { GenericRegistry } from '../registry/generic-registry.ts';
 import type { ObjectChange } from '../cache/object-observer.ts';

@@ -1,5 +1,5 @@
 import type { BodyWriter } from '@naru/component/http2';
-import type { Steps } from './time-slicer.ts';
+import type { Steps } from '@naru/component';
 
 /** Bytes gathered into one write. TLS encrypts all of a write at once. */
 export const WRITE_BYTES = 128 * 1024;

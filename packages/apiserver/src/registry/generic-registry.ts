@@ -28,7 +28,7 @@ import type { AdmissionChain } from './admission-chain.ts';
 import type { AdmissionAttributes } from './admission.ts';
 import type { CachedObject } from '../cache/cached-object.ts';
 import type { WatchCache } from '../cache/watch-cache.ts';
-import { serverWork } from '../long-work/time-slicer.ts';
+import { serverWork } from '../long-work/server-work.ts';
 import { objectKey } from '../storage/keys.ts';
 import { decodeObject, encodeObject, readObject, responseBytes } from '../storage/object-codec.ts';
 import type { ObjectStore, StoredValue, WriteResult } from '../storage/object-store.ts';

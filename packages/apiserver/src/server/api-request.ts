@@ -1,7 +1,7 @@
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
+import type { LongWork } from '@naru/component';
 import type { AuditEntry } from '../audit/auditor.ts';
 import type { UserInfo } from '../authentication/authenticator.ts';
-import type { LongWork } from '../long-work/time-slicer.ts';
 import type { RequestContext } from '../request/request-context.ts';
 import type { TableConvertor } from '../registry/strategy.ts';
 import type { GenericRegistry } from '../registry/generic-registry.ts';

@@ -10,9 +10,8 @@ import {
 } from '@naru/api';
 import type { HttpResponse } from '@naru/component/http2';
 import type { TableConvertor } from '../registry/strategy.ts';
-import type { Logger } from '@naru/component';
+import { AbandonedWork, type Logger } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
-import { AbandonedWork } from '../long-work/time-slicer.ts';
 import { protobufCodec } from '../protobuf/protobuf-codec.ts';
 import { toStatusError } from '../storage/storage-errors.ts';
 import type { ApiRequest, ApiResponse } from './api-request.ts';

@@ -25,6 +25,7 @@ import {
   type Clock,
   type DynamicTls,
   type Logger,
+  type LongWork,
   type TlsPolicy,
   type Work,
 } from '@naru/component';
@@ -33,7 +34,7 @@ import type { AuditedRequest, AuditEntry, Auditor } from '../audit/auditor.ts';
 import type { Authenticator, UserInfo } from '../authentication/authenticator.ts';
 import { decide, type AuthorizationAttributes, type Authorizer, type Verdict } from '../authorization/authorizer.ts';
 import { newForbiddenRequest } from '../authorization/forbidden.ts';
-import { timeSlicer, type LongWork } from '../long-work/time-slicer.ts';
+import { timeSlicer } from '../long-work/server-work.ts';
 import type { ApiRequest, ApiResponse, PathRequest } from './api-request.ts';
 import { writeApiResponse, writeError, writeNotFound } from './api-responder.ts';
 import { impersonatedUser } from './filters/impersonation.ts';

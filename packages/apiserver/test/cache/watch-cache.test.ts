@@ -8,7 +8,7 @@ import { WatchCache, type WatchCacheOptions } from '../../src/cache/watch-cache.
 import type { CachedObject } from '../../src/cache/cached-object.ts';
 import { OWN_WRITES_MAX } from '../../src/cache/own-writes.ts';
 import type { WatchScope } from '../../src/cache/watcher-index.ts';
-import { serverWork } from '../../src/long-work/time-slicer.ts';
+import { serverWork } from '../../src/long-work/server-work.ts';
 import { encodeObject } from '../../src/storage/object-codec.ts';
 
 const prefix = '/registry/pods/';

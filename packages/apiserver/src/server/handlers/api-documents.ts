@@ -15,7 +15,8 @@ import {
   type Resource,
 } from '@naru/api';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
-import { serverWork, type Steps } from '../../long-work/time-slicer.ts';
+import type { Steps } from '@naru/component';
+import { serverWork } from '../../long-work/server-work.ts';
 import type { PathRequest } from '../api-request.ts';
 import {
   mergeAggregated,

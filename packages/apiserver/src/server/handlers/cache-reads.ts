@@ -1,11 +1,11 @@
 /** Reads from a watch cache at the revision that a request asks for. */
 import { newBadRequest, newExpired } from '@naru/api';
 import { isEtcdError } from '@naru/etcd';
+import type { LongWork } from '@naru/component';
 import type { CachedObject, SelectableFields } from '../../cache/cached-object.ts';
 import { newCachedObject } from '../../cache/cached-object.ts';
 import type { StoreFeed } from '../../cache/store-feed.ts';
 import { parseKey, type CachePage, type PageOptions, type WatchCache } from '../../cache/watch-cache.ts';
-import type { LongWork } from '../../long-work/time-slicer.ts';
 import { CorruptObjectError, newStorageReadError } from '../../storage/corrupt-object.ts';
 import { readObject, spliceRevision } from '../../storage/object-codec.ts';
 import type { ObjectStore } from '../../storage/object-store.ts';

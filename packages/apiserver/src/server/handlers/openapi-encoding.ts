@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { JsonObject } from '@naru/api';
-import type { Steps } from '../../long-work/time-slicer.ts';
+import type { Steps } from '@naru/component';
 import {
   encodeOpenApiV2,
   encodeOpenApiV2Entry,

@@ -1,8 +1,8 @@
 /** Lists and watches in Kubernetes protobuf. */
 import { apiVersionOf, type Resource } from '@naru/api';
+import type { Steps } from '@naru/component';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
-import type { Steps } from '../../long-work/time-slicer.ts';
 import { protobufCodec } from '../../protobuf/protobuf-codec.ts';
 import { parseWithRawFields } from '../../protobuf/raw-fields.ts';
 import type { ListResult } from './cache-reads.ts';

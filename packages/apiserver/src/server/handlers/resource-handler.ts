@@ -13,9 +13,8 @@ import {
   type Stored,
   type UnstructuredObject,
 } from '@naru/api';
-import type { Clock } from '@naru/component';
+import type { Clock, Steps } from '@naru/component';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
-import type { Steps } from '../../long-work/time-slicer.ts';
 import type { AdmissionChain } from '../../registry/admission-chain.ts';
 import { isReview } from '../../registry/admission.ts';
 import { respondsWithObject, deleteObject } from '../../registry/deletion.ts';

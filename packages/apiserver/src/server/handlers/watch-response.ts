@@ -1,6 +1,6 @@
 /** Streams watch responses. */
 import { apiVersionOf, isStatusError, type Resource } from '@naru/api';
-import type { Clock } from '@naru/component';
+import type { Clock, LongWork } from '@naru/component';
 import type { HttpResponse } from '@naru/component/http2';
 import { CacheWatcher, type CacheWatcherOptions } from '../../cache/cache-watcher.ts';
 import { ConvertingWatcher } from '../../cache/converting-watcher.ts';
@@ -8,7 +8,6 @@ import { encodeControlFrame, type FrameEncoder } from '../../cache/cache-event.t
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { WatchCache } from '../../cache/watch-cache.ts';
 import type { WatchScope } from '../../cache/watcher-index.ts';
-import type { LongWork } from '../../long-work/time-slicer.ts';
 import type { CacheReads } from './cache-reads.ts';
 import { predicateOf, scopeOf, type ListOptions } from './list-options.ts';
 import type { ObjectConverter } from '../negotiation/object-converter.ts';

@@ -1,7 +1,6 @@
 /**
- * Shares the one thread between long work and everything else. Seats limit how many requests run, but not how long each keeps the event
- * loop. So all long work together gets one slice of each turn, which is divided equally among priority levels, then among the flows of
- * a level, and then among the requests of a flow.
+ * Shares the one thread between long work and everything else. All long work together gets one slice of each turn of the event loop,
+ * which is divided equally among priority levels, then among the flows of a level, and then among the requests of a flow.
  */
 
 /** A short request takes several turns, and waits for one slice in each. */
@@ -134,9 +133,3 @@ export class TimeSlicer {
     if (!this.#waiting.isEmpty) this.#spend(this.#waiting, sliceMs - (isSameTurn ? spentMs : 0));
   }
 }
-
-/** One serves all API servers of a thread, since that is what they share. */
-export const timeSlicer = new TimeSlicer(() => performance.now());
-
-/** For work that belongs to no single request. */
-export const serverWork = timeSlicer.workOf({ flow: () => ['', ''], isGone: () => false });

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from '@naru/testkit/tap';
-import { AbandonedWork, TimeSlicer, type Steps } from '../src/long-work/time-slicer.ts';
+import { AbandonedWork, TimeSlicer, type Steps } from '../src/time/time-slicer.ts';
 
 const STEP_MS = 0.125;
 
