@@ -108,7 +108,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
             ids,
             ...peerPort,
             advertiseUrls: options.advertisePeerUrls,
-            hashKv: async (revision) => await hashForPeer(stateMachine.store, revision),
+            hashKv: async (revision) => await hashForPeer(stateMachine.store, revision, () => clock.monotonic()),
             clock,
             random,
             logger,

@@ -34,15 +34,18 @@ export class FileSources {
   of(path: string, { temporaryPath = path, read = readAtOffset }: SourceOptions = {}): ByteSource {
     let file: FileReader | undefined;
     let holders = 0;
+    let isClosed = false;
     return {
       retain: () => {
-        file ??= this.#disk.openReader?.(temporaryPath);
+        // Once the file is closed, its name may belong to another.
+        if (!isClosed) file ??= this.#disk.openReader?.(temporaryPath);
         holders++;
       },
       release: () => {
         if (--holders > 0) return;
         file?.close();
         file = undefined;
+        isClosed = true;
       },
       read: ({ position, length, checksum }: Extent) => {
         if (file === undefined) throw new Error('released bytes must not be accessed');

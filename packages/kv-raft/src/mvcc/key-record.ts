@@ -46,6 +46,12 @@ export class KeyRecord {
     return version === undefined || version.version === 0 ? undefined : version;
   }
 
+  /** Whether `at` must read a run for revision `main`. */
+  isPackedAt(main: number): boolean {
+    const entry = this.#entries[indexAt(this.#entries, main)];
+    return entry !== undefined && isRun(entry);
+  }
+
   /** Returns the version or tombstone written at exactly this revision, or undefined if it is compacted. */
   writtenAt(main: number, sub: number): Version | undefined {
     for (let i = indexAt(this.#entries, main); i >= 0; i--) {

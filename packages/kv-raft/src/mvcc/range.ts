@@ -1,9 +1,21 @@
 import { refuse, type RangeOperation, type RangeResult, type Refusal } from './operation.ts';
 import type { MvccStore } from './store.ts';
-import { valueLength, type Version } from './version.ts';
+import { ArchivedVersion, valueLength, type Version } from './version.ts';
 
 /** Executes a range read as etcd does: `count` ignores the limit and filters, and sorting precedes the limit. */
 export function executeRange(store: MvccStore, operation: RangeOperation): RangeResult | Refusal {
+  const steps = rangeSteps(store, operation);
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+/**
+ * Like `executeRange`, but yields before each read from the archive, which only an old revision or sorting by value needs. The
+ * caller must pin the store to pause there.
+ */
+export function* rangeSteps(store: MvccStore, operation: RangeOperation): Generator<undefined, RangeResult | Refusal> {
   const current = store.readRevision;
   if (operation.revision > current) return refuse('futureRevision');
   const revision = operation.revision <= 0 ? current : operation.revision;
@@ -15,11 +27,15 @@ export function executeRange(store: MvccStore, operation: RangeOperation): Range
   let versions: Version[] = [];
   let count = 0;
   const keep = !operation.countOnly;
-  store.visit(operation, revision, (version) => {
+  const add = (version: Version): void => {
     count++;
     if (keep && versions.length < fetchMax && (!filtered || passes(operation, version))) versions.push(version);
-  });
-  sort(versions, operation);
+  };
+  if (revision === current) store.visit(operation, revision, add);
+  else yield* store.visitInSteps(operation, revision, add);
+  const compare = comparatorOf(operation);
+  if (compare !== undefined)
+    versions = operation.sortTarget === 'VALUE' ? yield* sortInSteps(versions, compare) : versions.sort(compare);
   const more = limit > 0 && versions.length > limit;
   if (more) versions = versions.slice(0, limit);
   return { type: 'range', revision: current, versions, keysOnly: operation.keysOnly, more, count };
@@ -61,10 +77,25 @@ const comparators = {
   VALUE: ({ value: a }: Version, { value: b }: Version) => (a < b ? -1 : a > b ? 1 : 0),
 } as const;
 
-function sort(versions: Version[], operation: RangeOperation): void {
-  const { sortOrder, sortTarget } = operation;
+type Comparator = (a: Version, b: Version) => number;
+
+function comparatorOf({ sortOrder, sortTarget }: RangeOperation): Comparator | undefined {
   // The versions are already in ascending key order.
-  if (sortTarget === 'KEY' && sortOrder !== 'DESCEND') return;
+  if (sortTarget === 'KEY' && sortOrder !== 'DESCEND') return undefined;
   const compare = comparators[sortTarget];
-  versions.sort(sortOrder === 'DESCEND' ? (a, b) => compare(b, a) : compare);
+  return sortOrder === 'DESCEND' ? (a, b) => compare(b, a) : compare;
+}
+
+/** A stable merge sort that yields before it compares archived values. They are read each time, since they may not fit in memory. */
+function* sortInSteps(versions: Version[], compare: Comparator): Generator<undefined, Version[]> {
+  if (versions.length < 2) return versions;
+  const left = yield* sortInSteps(versions.slice(0, versions.length >> 1), compare);
+  const right = yield* sortInSteps(versions.slice(versions.length >> 1), compare);
+  const merged: Version[] = [];
+  let [i, j] = [0, 0];
+  for (let [a, b] = [left[i], right[j]]; a !== undefined && b !== undefined; [a, b] = [left[i], right[j]]) {
+    if (a instanceof ArchivedVersion || b instanceof ArchivedVersion) yield;
+    merged.push((compare(a, b) <= 0 ? left[i++] : right[j++]) as Version);
+  }
+  return merged.concat(left.slice(i), right.slice(j));
 }

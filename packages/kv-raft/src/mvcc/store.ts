@@ -19,8 +19,8 @@ import { ArchivedVersion, sizeOf, type Version } from './version.ts';
 const BTree = sortedBtree.default;
 type Tree = InstanceType<typeof BTree<string, KeyRecord>>;
 
-/** Number of changes per step of physical compaction, which takes well under a millisecond. */
-const COMPACTION_STEP_CHANGES = 1000;
+/** Number of changes per step of physical compaction, each of which may read a run from the disk. */
+const COMPACTION_STEP_CHANGES = 8;
 
 const compareKeys = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
@@ -129,6 +129,27 @@ export class MvccStore implements Disposable {
       const version = record.at(revision);
       return version === undefined ? undefined : visit(version);
     });
+  }
+
+  /** Like `visit` for the whole range, but yields before each read from the archive. The caller must pin the store to pause there. */
+  *visitInSteps(range: KeyRange, revision: number, visit: (version: Version) => void): Generator<undefined, void> {
+    const end = range.end === '' ? `${range.key}\0` : range.end;
+    for (let key = range.key; ;) {
+      let packed: KeyRecord | undefined;
+      const visitAt = (record: KeyRecord): void => {
+        const version = record.at(revision);
+        if (version !== undefined) visit(version);
+      };
+      this.visitRecords(key, end, (record) => {
+        if (record.isPackedAt(revision)) packed = record;
+        else visitAt(record);
+        return packed === undefined;
+      });
+      if (packed === undefined) return;
+      yield;
+      visitAt(packed);
+      key = `${packed.key}\0`;
+    }
   }
 
   /** Calls `visit` with each record from `key` up to, not including, `end` until it returns false. */

@@ -23,14 +23,17 @@ interface BatchRouteOptions {
 
 /** Serves the batch call. Each transaction is checked, authorized and proposed as if it had arrived alone. */
 export function addBatchRoute(app: FastifyInstance, { kv, rpcs, credentialsOf, logger }: BatchRouteOptions): void {
-  const lineOf = (result: PromiseSettledResult<TxnResult>): string => {
+  const lineOf = async (result: PromiseSettledResult<TxnResult>): Promise<string> => {
     try {
       if (result.status === 'rejected') throw result.reason;
-      return rpcs.sending(`${etcd.encodeTxnResponse(kv.txnResponse(result.value, 'json'))}\n`);
+      return rpcs.sending(`${etcd.encodeTxnResponse(await kv.txnResponse(result.value, 'json'))}\n`);
     } catch (error) {
       return `${encodeError(toEtcdError(error, logger, etcd.BATCH_PATH))}\n`;
     }
   };
+  async function* linesOf(results: readonly PromiseSettledResult<TxnResult>[]): AsyncGenerator<string> {
+    for (const result of results) yield await lineOf(result);
+  }
   app.post(etcd.BATCH_PATH, { bodyLimit: etcd.BATCH_BYTES_MAX }, async (request, reply) => {
     const credentials = credentialsOf(request);
     const txns = etcd.decodeBatchRequest(request.body);
@@ -54,10 +57,10 @@ export function addBatchRoute(app: FastifyInstance, { kv, rpcs, credentialsOf, l
       if (text.length > BUFFERED_BYTES_MAX) {
         response.write(text);
         // A failure closes the connection, so the client sees that the response is incomplete.
-        await pipeline(results.slice(i).values().map(lineOf), response).catch(() => undefined);
+        await pipeline(linesOf(results.slice(i)), response).catch(() => undefined);
         return;
       }
-      text += lineOf(result);
+      text += await lineOf(result);
     }
     response.end(text);
   });

@@ -175,7 +175,7 @@ export class CorruptionChecker implements Disposable {
     const { consensus, machine, clock } = this.#options;
     const { memberId, members } = consensus.status();
     const startedMs = clock.monotonic();
-    const own = await hashForPeer(machine.store, machine.store.revision);
+    const own = await hashForPeer(machine.store, machine.store.revision, () => this.#options.clock.monotonic());
     this.#restUntilMs = startedMs + (clock.monotonic() - startedMs) / HASHING_SHARE_MAX;
     const isLearner = members.some((each) => each.id === memberId && each.isLearner);
     const others = members.filter(({ id, name }) => id !== memberId && name !== '');

@@ -8,12 +8,13 @@ import {
   type PutResponse,
   type RangeRequest,
   type RangeResponse,
+  type ResponseHeader,
   type TxnRequest,
   type TxnResponse,
 } from '@naru/etcd';
 import { refuseOperation } from '../state-machine/access.ts';
 import type { Operation, OperationResult, TxnOperation, TxnResult } from '../mvcc/operation.ts';
-import { executeRange, limitRange } from '../mvcc/range.ts';
+import { limitRange, rangeSteps } from '../mvcc/range.ts';
 import {
   checkRequest,
   deleteRangeOperation,
@@ -28,7 +29,8 @@ import type { AuthGuard, Credentials } from './auth-guard.ts';
 import type { Proposer } from './proposer.ts';
 import type { Quota } from './quota.ts';
 import { responseSizeError, resultBytes, type WireFormat } from './response-size.ts';
-import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from './results.ts';
+import { deleteRangeResponse, putResponse, rangeResponse, txnResponse, type KeyValueOf } from './results.ts';
+import type { ValueReader } from './value-reader.ts';
 import type { KvStateMachine } from '../state-machine/state-machine.ts';
 
 interface KvCounters {
@@ -45,6 +47,7 @@ export class KvServer {
   readonly #machine: KvStateMachine;
   readonly #quota: Quota;
   readonly #guard: AuthGuard;
+  readonly #reader: ValueReader;
   readonly #limits: { readonly txnOpsMax: number };
   readonly #compacted: (physical: boolean) => Promise<void>;
 
@@ -53,6 +56,7 @@ export class KvServer {
     readonly machine: KvStateMachine;
     readonly quota: Quota;
     readonly guard: AuthGuard;
+    readonly reader: ValueReader;
     readonly txnOpsMax: number;
     /** Resolves when the latest physical compaction has finished. */
     readonly compacted: () => Promise<void>;
@@ -61,6 +65,7 @@ export class KvServer {
     this.#machine = options.machine;
     this.#quota = options.quota;
     this.#guard = options.guard;
+    this.#reader = options.reader;
     this.#limits = { txnOpsMax: options.txnOpsMax };
     this.#compacted = async (physical) => {
       if (physical) await options.compacted();
@@ -73,11 +78,17 @@ export class KvServer {
     this.counters.range++;
     if (request.serializable !== true) await this.#proposer.linearize();
     if (this.#guard.enabled) await this.#checkAccess(operation, credentials);
-    const result = executeRange(this.#machine.store, operation);
-    if (result.type === 'error') throw new EtcdError(result.code);
-    const page = limitRange(result, request.limitBytes);
-    checkSize(page, format);
-    return rangeResponse(page, this.#proposer.header(result.revision));
+    const { store } = this.#machine;
+    const unpin = store.pin();
+    try {
+      const result = await this.#reader.run(rangeSteps(store, operation));
+      if (result.type === 'error') throw new EtcdError(result.code);
+      const page = limitRange(result, request.limitBytes);
+      checkSize(page, format);
+      return await this.#respond(page, rangeResponse);
+    } finally {
+      unpin();
+    }
   }
 
   async put(request: PutRequest, credentials?: Credentials): Promise<PutResponse> {
@@ -85,7 +96,7 @@ export class KvServer {
     this.#check(operation);
     this.counters.put++;
     const result = await this.#quota.admit(operation, () => this.#proposer.propose<'put'>(operation, credentials));
-    return putResponse(result, this.#proposer.header(result.revision));
+    return await this.#respond(result, putResponse);
   }
 
   async deleteRange(
@@ -98,11 +109,11 @@ export class KvServer {
     this.counters.delete++;
     const result = await this.#proposer.propose<'deleteRange'>(operation, credentials);
     checkSize(result, format);
-    return deleteRangeResponse(result, this.#proposer.header(result.revision));
+    return await this.#respond(result, deleteRangeResponse);
   }
 
   async txn(request: TxnRequest, credentials?: Credentials, format?: WireFormat): Promise<TxnResponse> {
-    return this.txnResponse(await this.runTxn(request, credentials), format);
+    return await this.txnResponse(await this.runTxn(request, credentials), format);
   }
 
   /** Runs a txn. Its result refers to the store's values, which `txnResponse` copies. */
@@ -116,9 +127,9 @@ export class KvServer {
   }
 
   /** @throws EtcdError if the response is too large */
-  txnResponse(result: TxnResult, format?: WireFormat): TxnResponse {
+  async txnResponse(result: TxnResult, format?: WireFormat): Promise<TxnResponse> {
     checkSize(result, format);
-    return txnResponse(result, this.#proposer.header(result.revision));
+    return await this.#respond(result, txnResponse);
   }
 
   async compact(request: CompactionRequest, credentials?: Credentials | 'cluster'): Promise<CompactionResponse> {
@@ -128,6 +139,13 @@ export class KvServer {
     );
     await this.#compacted(request.physical === true);
     return { header: this.#proposer.header(result.revision) };
+  }
+
+  #respond<R extends OperationResult, T>(
+    result: R,
+    convert: (result: R, header: ResponseHeader, keyValueOf: KeyValueOf) => T,
+  ): Promise<T> {
+    return this.#reader.respond((keyValueOf) => convert(result, this.#proposer.header(result.revision), keyValueOf));
   }
 
   async #readTxn(

@@ -63,7 +63,7 @@ export class MaintenanceServer {
   async hashKv(revision: number): Promise<KeySpaceHash & { readonly header: ResponseHeader }> {
     const { store } = this.#machine;
     const header = this.#proposer.header(store.revision);
-    return { ...(await hashKeySpace(store, revision)), header };
+    return { ...(await hashKeySpace(store, revision, () => this.#clock.monotonic())), header };
   }
 
   /**

@@ -13,6 +13,8 @@ import { valueBytes, type Version } from '../mvcc/version.ts';
 
 const noValue = Buffer.alloc(0);
 
+export type KeyValueOf = typeof keyValue;
+
 export function keyValue(version: Version, keysOnly = false): KeyValue {
   return {
     key: Buffer.from(version.key, 'latin1'),
@@ -24,39 +26,43 @@ export function keyValue(version: Version, keysOnly = false): KeyValue {
   };
 }
 
-export function rangeResponse(result: RangeResult, header: ResponseHeader): RangeResponse {
+export function rangeResponse(result: RangeResult, header: ResponseHeader, keyValueOf: KeyValueOf): RangeResponse {
   return {
     header,
-    kvs: result.versions.map((version) => keyValue(version, result.keysOnly)),
+    kvs: result.versions.map((version) => keyValueOf(version, result.keysOnly)),
     more: result.more,
     count: result.count,
   };
 }
 
-export function putResponse(result: PutResult, header: ResponseHeader): PutResponse {
-  return { header, prevKv: result.previous === undefined ? undefined : keyValue(result.previous) };
+export function putResponse(result: PutResult, header: ResponseHeader, keyValueOf: KeyValueOf): PutResponse {
+  return { header, prevKv: result.previous === undefined ? undefined : keyValueOf(result.previous) };
 }
 
-export function deleteRangeResponse(result: DeleteRangeResult, header: ResponseHeader): DeleteRangeResponse {
-  return { header, deleted: result.deleted, prevKvs: result.previous.map((version) => keyValue(version)) };
+export function deleteRangeResponse(
+  result: DeleteRangeResult,
+  header: ResponseHeader,
+  keyValueOf: KeyValueOf,
+): DeleteRangeResponse {
+  return { header, deleted: result.deleted, prevKvs: result.previous.map((version) => keyValueOf(version)) };
 }
 
-export function txnResponse(result: TxnResult, header: ResponseHeader): TxnResponse {
-  return { header, succeeded: result.succeeded, responses: result.results.map(responseOp) };
+export function txnResponse(result: TxnResult, header: ResponseHeader, keyValueOf: KeyValueOf): TxnResponse {
+  return { header, succeeded: result.succeeded, responses: result.results.map((each) => responseOp(each, keyValueOf)) };
 }
 
-function responseOp(result: OperationResult): ResponseOp {
+function responseOp(result: OperationResult, keyValueOf: KeyValueOf): ResponseOp {
   // In a txn's nested responses, etcd sets only the header's revision.
   const header = { clusterId: 0n, memberId: 0n, revision: result.revision, raftTerm: 0 };
   switch (result.type) {
     case 'range':
-      return { responseRange: rangeResponse(result, header) };
+      return { responseRange: rangeResponse(result, header, keyValueOf) };
     case 'put':
-      return { responsePut: putResponse(result, header) };
+      return { responsePut: putResponse(result, header, keyValueOf) };
     case 'deleteRange':
-      return { responseDeleteRange: deleteRangeResponse(result, header) };
+      return { responseDeleteRange: deleteRangeResponse(result, header, keyValueOf) };
     case 'txn':
-      return { responseTxn: txnResponse(result, header) };
+      return { responseTxn: txnResponse(result, header, keyValueOf) };
     default:
       return result satisfies never;
   }

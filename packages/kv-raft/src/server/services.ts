@@ -22,6 +22,7 @@ import { Proposer } from './proposer.ts';
 import { Quota } from './quota.ts';
 import { runLater } from './run-later.ts';
 import type { SignedTokens } from './signed-tokens.ts';
+import { ValueReader } from './value-reader.ts';
 import { KvStateMachine, type CommandResult, type StateMachineEvents } from '../state-machine/state-machine.ts';
 
 /** The request timeout is this plus two election timeouts, as in etcd. */
@@ -68,7 +69,7 @@ export class Replica implements StateMachineEvents, Disposable {
     } = {},
   ) {
     this.machine = new KvStateMachine({ ...options, now: () => clusterTime(clock).monotonic(), events: this });
-    this.hub = new WatchHub(this.machine.store, runLater);
+    this.hub = new WatchHub(this.machine.store, runLater, () => clock.monotonic());
     this.reclaimer = new MemoryReclaimer({
       clock,
       appliedIndex: () => this.machine.appliedIndex,
@@ -116,6 +117,7 @@ export class Services implements Disposable {
   readonly health: Health;
   readonly leaderMonitor: LeaderMonitor;
   readonly metrics: Metrics;
+  readonly #reader: ValueReader;
   readonly #autoCompactor: AutoCompactor | undefined;
   readonly #corruptionChecker: CorruptionChecker | undefined;
   readonly #cancelHousekeeping: Cancel;
@@ -137,11 +139,13 @@ export class Services implements Disposable {
     const { memberId } = consensus.status();
     const { quotaBackendBytes: bytesMax, quotaHeapBytes: heapBytesMax = bytesMax } = options;
     const quota = new Quota({ bytesMax, heapBytesMax, proposer, machine, memberId, disk: consensus.diskQuota, logger });
+    this.#reader = new ValueReader(clock);
     const kv = new KvServer({
       proposer,
       machine,
       quota,
       guard,
+      reader: this.#reader,
       txnOpsMax: options.txnOpsMax,
       compacted: async () => await compactor.finished(),
     });
@@ -196,6 +200,7 @@ export class Services implements Disposable {
   [Symbol.dispose](): void {
     this.#cancelHousekeeping();
     this.#cancelProgress();
+    this.#reader[Symbol.dispose]();
     this.lease[Symbol.dispose]();
     this.leaderMonitor[Symbol.dispose]();
     this.#autoCompactor?.[Symbol.dispose]();

@@ -11,6 +11,7 @@ import {
   type WatchResponse,
 } from '@naru/etcd';
 import { NO_END, type KeyRange } from '../mvcc/operation.ts';
+import { ArchivedVersion } from '../mvcc/version.ts';
 import { splitBatch, type BatchSlice } from '../watch/batch-split.ts';
 import {
   BATCH_BYTES_MAX,
@@ -82,7 +83,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
   readonly #options: WatchSessionOptions<E>;
   readonly #stream: WatchStreamState;
   readonly #fragmented = new Set<number>();
-  /** A large batch that is encoded as the client reads, and the responses behind it. Each step writes, and yields the byte count. */
+  /** A batch that is too large or too slow to encode at once, and the responses behind it. Each step writes, and yields the byte count. */
   #backlog: Iterator<number>[] = [];
   #isMidResponse = false;
   #closed = false;
@@ -131,13 +132,18 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     const { encoding, fragmentBytesMax } = this.#options;
     const bytes = batchBytes(batch, encoding.name);
     if (bytes > BATCH_BYTES_MAX || (bytes > fragmentBytesMax && this.#fragmented.has(watchId))) {
-      this.#queueLargeBatch(watchId, batch);
+      this.#queueBatch(watchId, batch);
       return;
     }
     const key = `${encoding.name}/response/${watchId}`;
     let response = batch.cache.get(key) as Buffer | undefined;
     if (response === undefined) {
-      response = Buffer.from(this.#response({ watchId, revision: batch.revision }, this.#encodedEvents(batch)));
+      const events = this.#encodedEvents(batch);
+      if (events === undefined) {
+        this.#queueBatch(watchId, batch);
+        return;
+      }
+      response = Buffer.from(this.#response({ watchId, revision: batch.revision }, events));
       batch.cache.set(key, response);
     }
     this.#options.output.write(response);
@@ -210,7 +216,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     this.#send({ watchId, revision: this.#options.currentRevision(), canceled: true });
   }
 
-  #queueLargeBatch(watchId: number, batch: EventBatch): void {
+  #queueBatch(watchId: number, batch: EventBatch): void {
     const slices = this.#slices(batch, this.#fragmented.has(watchId));
     const { responseBytesMax } = this.#options.encoding;
     const tooLarge = slices.find(({ bytes }) => bytes > responseBytesMax);
@@ -237,12 +243,15 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
   }
 
   *#writeInParts(watchId: number, { events, revision, fragment }: BatchSlice): Generator<number> {
-    const { encoding } = this.#options;
+    const { encoding, hub } = this.#options;
     yield this.#writePart(encoding.head(this.#withDefaults({ watchId, revision, fragment }), events), false);
     for (let next = 0; next < events.length;) {
       const encoded: E[] = [];
-      for (let bytes = 0; bytes < PART_BYTES && next < events.length; bytes += encoded.at(-1)?.length ?? 0)
-        encoded.push(encoding.event(watchEvent(events[next++] as HubEvent)));
+      let bytes = 0;
+      do {
+        encoded.push(this.#encode(events[next++] as HubEvent));
+        bytes += encoded.at(-1)?.length ?? 0;
+      } while (bytes < PART_BYTES && next < events.length && !hub.reads.isSpent);
       const isLast = next === events.length;
       // Empty the array, which a suspended generator would keep.
       yield this.#writePart(encoding.part(encoded.splice(0), isLast), isLast);
@@ -265,7 +274,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
   /** Writes at most one send buffer's worth, however fast the client reads. */
   #sendBacklog(): void {
     try {
-      for (let bytes = 0; bytes < SEND_BUFFER_BYTES_MAX && this.#hasRoom;) {
+      for (let bytes = 0; bytes < SEND_BUFFER_BYTES_MAX && this.#hasRoom && !this.#options.hub.reads.isSpent;) {
         const next = this.#backlog[0]?.next();
         if (next === undefined) break;
         if (next.done === true) this.#backlog.shift();
@@ -295,15 +304,24 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     return { ...emptyResponse, ...rest, header: this.#options.header(revision ?? 0) };
   }
 
-  #encodedEvents(batch: EventBatch): readonly E[] {
-    const { encoding } = this.#options;
+  /** @returns undefined if the disk is too slow to read the values in this turn */
+  #encodedEvents(batch: EventBatch): readonly E[] | undefined {
+    const { encoding, hub } = this.#options;
     const key = `${encoding.name}/events`;
-    let events = batch.cache.get(key) as readonly E[] | undefined;
-    if (events === undefined) {
-      events = batch.events.map((each) => encoding.event(watchEvent(each)));
-      batch.cache.set(key, events);
+    let events = batch.cache.get(key) as E[] | undefined;
+    if (events !== undefined) return events;
+    events = [];
+    for (const event of batch.events) {
+      if (hub.reads.isSpent && isArchived(event)) return undefined;
+      events.push(this.#encode(event));
     }
+    batch.cache.set(key, events);
     return events;
+  }
+
+  #encode(event: HubEvent): E {
+    const { encoding, hub } = this.#options;
+    return encoding.event(isArchived(event) ? hub.reads.charge(() => watchEvent(event)) : watchEvent(event));
   }
 }
 
@@ -340,6 +358,10 @@ function batchBytes({ events, cache }: EventBatch, format: WireFormat): number {
 
 function eventBytes({ change, previous }: HubEvent, format: WireFormat): number {
   return encodedBytes(change, format) + encodedBytes(previous, format);
+}
+
+function isArchived({ change, previous }: HubEvent): boolean {
+  return change instanceof ArchivedVersion || previous instanceof ArchivedVersion;
 }
 
 function watchEvent({ change, previous }: HubEvent): WatchEvent {

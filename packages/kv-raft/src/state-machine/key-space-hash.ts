@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { EtcdError } from '@naru/etcd';
+import { payloadParts } from './payload-parts.ts';
 import { recordPayloads } from './snapshot.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 
@@ -20,13 +21,13 @@ export interface KeySpaceHash {
 
 /**
  * Hashes `store` at `revision` (0 for the latest), yielding to the event loop between chunks. The result does not depend on how
- * far physical compaction has progressed.
+ * far physical compaction has progressed. `now` is a monotonic clock, which limits how long reads from the disk block the thread.
  * @throws EtcdError futureRevision, compacted
  */
-export async function hashKeySpace(store: MvccStore, revision: number): Promise<KeySpaceHash> {
+export async function hashKeySpace(store: MvccStore, revision: number, now?: () => number): Promise<KeySpaceHash> {
   // As in etcd, the compaction revision itself can be read but not hashed.
   if (revision > 0 && revision <= store.compactRevision) throw new EtcdError('compacted');
-  return await hashAt(store, revision === 0 ? store.revision : revision);
+  return await hashAt(store, revision === 0 ? store.revision : revision, now);
 }
 
 /** A hash that members compare with each other. */
@@ -38,12 +39,12 @@ export interface ComparableHash extends KeySpaceHash {
 /**
  * Hashes `store` for a peer. Unlike `hashKeySpace`, it accepts the compaction revision, where an idle store may stay for long.
  */
-export async function hashForPeer(store: MvccStore, revision: number): Promise<ComparableHash> {
+export async function hashForPeer(store: MvccStore, revision: number, now?: () => number): Promise<ComparableHash> {
   if (revision < store.compactRevision) throw new EtcdError('compacted');
-  return { ...(await hashAt(store, revision)), hashVersion: HASH_VERSION };
+  return { ...(await hashAt(store, revision, now)), hashVersion: HASH_VERSION };
 }
 
-async function hashAt(store: MvccStore, revision: number): Promise<KeySpaceHash> {
+async function hashAt(store: MvccStore, revision: number, now?: () => number): Promise<KeySpaceHash> {
   if (revision > store.revision) throw new EtcdError('futureRevision');
   const at = { revision, compactRevision: store.compactRevision };
   const unpin = store.pin();
@@ -52,7 +53,7 @@ async function hashAt(store: MvccStore, revision: number): Promise<KeySpaceHash>
     for (const payload of recordPayloads(store, at)) {
       // Skip the payload's type byte, so that the hash does not depend on payload boundaries, which can differ between members.
       let start = 1;
-      for (const part of payload()) {
+      for await (const part of payloadParts(payload(), now)) {
         hash = crc32(part.subarray(start), hash);
         start = 0;
         await nextTurn();

@@ -9,6 +9,7 @@ import { crc32 } from 'node:zlib';
 import { ChunkReader } from '../codec/chunk-reader.ts';
 import type { ByteSource } from '../codec/extent.ts';
 import type { SnapshotOptions } from '../consensus.ts';
+import { payloadParts } from './payload-parts.ts';
 import { SnapshotLoader, snapshotPayloads, type OnCopied, type Payload, type SnapshotHeader } from './snapshot.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
@@ -21,6 +22,8 @@ const CHUNK_BYTES_MAX = 1024 * 1024;
 
 interface WriteOptions extends SnapshotOptions {
   readonly onCopied?: OnCopied;
+  /** A monotonic clock, which limits how long reads from the disk block the thread. */
+  readonly now?: () => number;
 }
 
 /**
@@ -47,14 +50,14 @@ async function* chunksOf(
   store: MvccStore,
   header: SnapshotHeader,
   unpin: () => void,
-  { reusesBuffers = false, onCopied }: WriteOptions,
+  { reusesBuffers = false, onCopied, now }: WriteOptions,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
     yield MAGIC;
     let position = MAGIC.length;
     for (const payload of snapshotPayloads(store, header)) {
       const start = position + FRAME_HEAD_BYTES;
-      for await (const chunk of frameOf(payload, (item, offset) => onCopied?.(item, start + offset))) {
+      for await (const chunk of frameOf(payload, (item, offset) => onCopied?.(item, start + offset), now)) {
         position += chunk.length;
         yield reusesBuffers ? chunk : Buffer.from(chunk);
       }
@@ -65,10 +68,14 @@ async function* chunksOf(
 }
 
 /** The length and checksum come first, so a payload of several parts is encoded twice instead of being held in memory. */
-async function* frameOf(payload: Payload, onCopied: OnCopied): AsyncGenerator<Uint8Array, void, undefined> {
+async function* frameOf(
+  payload: Payload,
+  onCopied: OnCopied,
+  now: WriteOptions['now'],
+): AsyncGenerator<Uint8Array, void, undefined> {
   let [length, checksum] = [0, 0];
   let only: Buffer | undefined;
-  for (const part of payload(onCopied)) {
+  for await (const part of payloadParts(payload(onCopied), now)) {
     if (length > 0) await nextTurn();
     only = length === 0 ? part : undefined;
     length += part.length;
@@ -78,7 +85,7 @@ async function* frameOf(payload: Payload, onCopied: OnCopied): AsyncGenerator<Ui
   head.writeUInt32LE(length, 0);
   head.writeUInt32LE(checksum, 4);
   yield head;
-  for (const part of only === undefined ? payload() : [only]) {
+  for await (const part of only === undefined ? payloadParts(payload(), now) : [only]) {
     for (let at = 0; at < part.length; at += CHUNK_BYTES_MAX) yield part.subarray(at, at + CHUNK_BYTES_MAX);
     await nextTurn();
   }

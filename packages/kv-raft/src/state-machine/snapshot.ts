@@ -36,9 +36,9 @@ const PART_BYTES = 2 * RECORDS_BYTES;
 
 /**
  * Encodes a payload in parts, because the versions of one key can be as large as the store. A part is valid until the next one is
- * encoded. Each call gives the same bytes.
+ * encoded. Each call gives the same bytes. It yields undefined before each read from the archive.
  */
-export type Payload = (onCopied?: OnCopied) => Iterable<Buffer>;
+export type Payload = (onCopied?: OnCopied) => Iterable<Buffer | undefined>;
 
 /** Called with the offset of each archived item's copy. */
 export type OnCopied = (item: Archived, offset: number) => void;
@@ -134,7 +134,7 @@ function* recordParts(
   records: readonly VisibleRecord[],
   writer: BinaryWriter,
   onCopied?: OnCopied,
-): Generator<Buffer, void, undefined> {
+): Generator<Buffer | undefined, void, undefined> {
   let partOffset = 0;
   writer.reset();
   writer.u8(RECORDS);
@@ -147,6 +147,7 @@ function* recordParts(
         yield writer.view();
         writer.reset();
       }
+      if (each instanceof Archived) yield;
       const end = isRun(each) ? writer.raw(each.bytes()).length : writeVersion(writer, each);
       if (each instanceof Archived) onCopied?.(each, partOffset + end - each.length);
     }

@@ -120,7 +120,7 @@ export class KvStateMachine implements StateMachine<CommandResult> {
     };
     return {
       index: this.#appliedIndex,
-      chunks: writeSnapshot(store, header, store.pin(), { ...options, onCopied }),
+      chunks: writeSnapshot(store, header, store.pin(), { ...options, onCopied, now: this.#now }),
       onSaved(source) {
         for (const [i, item] of items.entries()) store.archive?.move(item, source, positions[i] as number);
       },

@@ -3,6 +3,7 @@ import { contains, type KeyRange } from '../mvcc/operation.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import { valueLength, type Version } from '../mvcc/version.ts';
 import { RangeIndex } from './range-index.ts';
+import { ReadBudget } from './read-budget.ts';
 
 /** Number of changes that a lagging watcher scans per catch-up step. */
 const CATCH_UP_CHANGES = 2000;
@@ -93,6 +94,8 @@ export class WatchStreamState {
  * Each watcher receives every matching event exactly once, in revision order, with all events of a revision in one response.
  */
 export class WatchHub {
+  /** Shared with the sinks, which read the events' values. */
+  readonly reads: ReadBudget;
   readonly #index = new RangeIndex<RangeGroups>();
   readonly #streams = new Set<WatchStreamState>();
   /** Streams that are queued for a step, because they have lagging watchers or deferred work. */
@@ -103,8 +106,9 @@ export class WatchHub {
   #scheduled = false;
   #store: MvccStore;
 
-  /** `schedule` must run its callback asynchronously, after pending I/O. */
-  constructor(store: MvccStore, schedule: (step: () => void) => void) {
+  /** `schedule` must run its callback asynchronously, after pending I/O. `now` is a monotonic clock in milliseconds. */
+  constructor(store: MvccStore, schedule: (step: () => void) => void, now: () => number = () => 0) {
+    this.reads = new ReadBudget(now);
     this.#store = store;
     this.#schedule = schedule;
   }
@@ -190,6 +194,7 @@ export class WatchHub {
 
   /** Dispatches the changes of one or more newly applied revisions to the synced watchers. */
   changed(changes: readonly Version[]): void {
+    this.reads.renew();
     const touched = new Set<Group>();
     for (const change of this.#retainable(changes))
       this.#index.match(change.key, (groups) => {
@@ -293,6 +298,7 @@ export class WatchHub {
     const [stream] = this.#backlog;
     if (stream === undefined) return;
     this.#backlog.delete(stream);
+    this.reads.renew();
     const { deferred } = stream;
     stream.deferred = undefined;
     deferred?.();
@@ -321,15 +327,19 @@ export class WatchHub {
     let previousMain = 0;
     for (const change of store.history.from(watcher.next)) {
       // Stop only at a revision boundary, so that a revision's events stay in one response.
-      if (change.main !== previousMain && (looked >= CATCH_UP_CHANGES || bytes >= CATCH_UP_BYTES)) {
+      const isFull = looked >= CATCH_UP_CHANGES || bytes >= CATCH_UP_BYTES || (looked > 0 && this.reads.isSpent);
+      if (change.main !== previousMain && isFull) {
         upTo = previousMain;
         break;
       }
       previousMain = change.main;
       looked++;
       if (!contains(options.range, change.key)) continue;
-      const version = store.versionOf(change);
-      const event = version === undefined ? undefined : this.#eventFor(options, version);
+      // Small versions that were superseded are in runs on the disk.
+      const event = this.reads.charge(() => {
+        const version = store.versionOf(change);
+        return version === undefined ? undefined : this.#eventFor(options, version);
+      });
       if (event === undefined) continue;
       events.push(event);
       bytes +=

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseFlags, systemClock } from '@naru/component';
+import { parseFlags, systemClock, type Clock } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
 import { testEnvironment } from '@naru/testkit';
 import type { Disk } from '../../src/disk/disk.ts';
@@ -16,23 +16,30 @@ export class SingleMember implements AsyncDisposable {
   server!: RunningKvRaft;
   client!: EtcdClient;
   readonly #options: KvRaftOptions;
+  readonly #clock: Clock;
   #running = new AsyncDisposableStack();
 
-  private constructor(options: KvRaftOptions) {
+  private constructor(options: KvRaftOptions, clock: Clock) {
+    this.#clock = clock;
     this.#options = options;
   }
 
-  static async start(dataDir: string, more: readonly string[] = [], disk: Disk = nodeDisk): Promise<SingleMember> {
+  static async start(
+    dataDir: string,
+    more: readonly string[] = [],
+    disk: Disk = nodeDisk,
+    clock: Clock = systemClock,
+  ): Promise<SingleMember> {
     const ports = ['--listen-client-urls=http://127.0.0.1:0', '--listen-peer-urls=http://127.0.0.1:0'];
     const options = await toOptions(parseFlags(flags, [`--data-dir=${dataDir}`, ...ports, ...more]));
-    const member = new SingleMember({ ...options, member: { ...options.member, disk } });
+    const member = new SingleMember({ ...options, member: { ...options.member, disk } }, clock);
     await member.restart();
     return member;
   }
 
   async restart(): Promise<void> {
     await this.stop();
-    this.server = this.#running.use(await start(this.#options, testEnvironment({ clock: systemClock })));
+    this.server = this.#running.use(await start(this.#options, testEnvironment({ clock: this.#clock })));
     this.server.failed?.catch(() => undefined);
     const endpoints = [`http://127.0.0.1:${this.server.clientAddresses[0]?.port ?? 0}`];
     this.client = this.#running.use(new EtcdClient({ endpoints }));

@@ -213,7 +213,7 @@ await t.test('a snapshot keeps its starting revision during concurrent writes', 
     store.deleteRange({ type: 'deleteRange', key: 'key/1', end: 'key/2', prevKv: false });
     store.commit();
     store.compact(store.revision);
-    store.compactStep();
+    while (store.compactStep());
   }
   t.equal(store.history.oldestBefore(Infinity)?.main, 3000, 'compaction stops at the pinned revision');
   unpin();
