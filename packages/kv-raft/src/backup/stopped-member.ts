@@ -133,7 +133,7 @@ export async function loadMember(log: MemberLog): Promise<LoadedMember> {
       source.retain();
       segments.defer(() => source.release());
     }
-    for (const entry of entries) apply(readEntry(entry), replay.places.of(entry.index), machine, membership);
+    for (const entry of entries) apply(readEntry(entry), replay.places.of(entry), machine, membership);
     const terms = entries.map(({ term }) => term);
     const lacks = (entry: SnapshotMark): boolean =>
       entry.index > index && terms[entry.index - index - 1] !== entry.term;

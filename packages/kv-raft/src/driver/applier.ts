@@ -47,7 +47,7 @@ export class Applier<R> {
       } else if (envelope.type === 'peer-urls') {
         this.#applyPeerUrls(envelope.id, envelope.update);
       } else {
-        const { source, position } = wal.placeOf(entry.index);
+        const { source, position } = wal.placeOf(entry);
         const stored = { source, position, data: entry.data };
         commands.push({ index: entry.index, term: entry.term, data: envelope.command, stored });
         ids.push(envelope.id);

@@ -103,7 +103,6 @@ export class Member<R> implements Consensus<R> {
   #turnScheduled = false;
   #leader = { leaderId: NONE, term: 0, leading: false };
   #leaderChanges = 0;
-  #receivingSnapshot = false;
   #stopped: Promise<void> | undefined;
   #removalNoted = false;
   #leaderChange = Promise.withResolvers<void>();
@@ -458,18 +457,14 @@ export class Member<R> implements Consensus<R> {
   }
 
   async #receiveSnapshot(message: MsgSnap, content: AsyncIterable<Uint8Array>): Promise<void> {
-    if (this.#isStopped || this.#receivingSnapshot) throw new Error('not ready to receive a snapshot');
-    this.#receivingSnapshot = true;
-    try {
-      const { index, term } = message.snapshot;
-      const { commitIndex } = this.#raft;
-      // A snapshot at or below the commit index is not saved. The Raft core just responds with its commit index.
-      if (index > commitIndex) await this.#snapshotter.receive(content, { index, term });
-    } finally {
-      this.#receivingSnapshot = false;
-    }
-    this.#step(message);
-    this.#wake();
+    if (this.#isStopped || this.#snapshotter.isReceiving) throw new Error('not ready to receive a snapshot');
+    const offer = (): void => {
+      this.#step(message);
+      this.#wake();
+    };
+    // A snapshot at or below the commit index is not saved. The Raft core just responds with its commit index.
+    if (message.snapshot.index <= this.#raft.commitIndex) offer();
+    else await this.#snapshotter.receive(content, message.snapshot, offer);
   }
 
   #noteLeader({ leaderId, term, role }: Ready): void {

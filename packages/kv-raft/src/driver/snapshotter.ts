@@ -47,7 +47,7 @@ interface SnapshotterOptions<R> extends StoredSnapshots {
   readonly fail: (error: unknown) => void;
 }
 
-/** Creates, receives and restores snapshots, and deletes the files that they make obsolete. */
+/** Creates, receives and restores snapshots. It deletes each file that `#isNeeded` does not claim, and the log before them. */
 export class Snapshotter<R> {
   readonly #options: SnapshotterOptions<R>;
   /** The latest snapshot that the WAL records. */
@@ -55,6 +55,8 @@ export class Snapshotter<R> {
   #isLatestDamaged = false;
   /** The snapshot before it, and the size of that and of the log between the two. */
   #fallback: { readonly mark: SnapshotMark; readonly bytes: number } | undefined;
+  /** The transfer in progress. Its `index` is that of its file, until the Raft core has accepted or refused it. */
+  #incoming: { readonly index?: number } | undefined;
   #snapshotBytes: number;
   /** The size of the entries applied since the latest snapshot. */
   #logBytes = 0;
@@ -82,6 +84,10 @@ export class Snapshotter<R> {
   /** Resolves when no snapshot is being saved or restored. */
   async idle(): Promise<void> {
     await this.#tasks;
+  }
+
+  get isReceiving(): boolean {
+    return this.#incoming !== undefined;
   }
 
   applied(entries: readonly Entry[]): void {
@@ -192,6 +198,19 @@ export class Snapshotter<R> {
     logger.error({ err: error }, 'failed to save snapshot');
     const delayMs = this.#retry === undefined ? RETRY_MS.first : Math.min(RETRY_MS.max, 2 * this.#retry.delayMs);
     this.#retry = { delayMs, atMs: clock.monotonic() + delayMs * random() };
+    this.#pruneLater();
+  }
+
+  #pruneLater(): void {
+    // After a stop, the next start does it.
+    if (!this.#options.signal.aborted) this.#run(() => this.#prune(), this.#options.fail);
+  }
+
+  /** A snapshot that this member creates needs no claim: no other task runs between its file's rename and `#latest`. */
+  #isNeeded(index: number): boolean {
+    // The WAL is about to record the snapshots that the Raft core has accepted.
+    const isLatestOrAccepted = index >= this.#latest.index && index <= this.#options.raft.snapshot.index;
+    return isLatestOrAccepted || index === this.#fallback?.mark.index || index === this.#incoming?.index;
   }
 
   async #prune(): Promise<void> {
@@ -201,8 +220,7 @@ export class Snapshotter<R> {
     const oldest = this.#fallback?.mark ?? this.#latest;
     // The log reads its old entries from the segments, so it must let go of them first.
     raft.compact(Math.min(oldest.index, wal.firstIndexFor(oldest.index) - 1));
-    // Newer files stay: a snapshot that was just received may not be recorded in the WAL yet.
-    await snapshots.remove(({ index }) => index < this.#latest.index && index !== oldest.index);
+    await snapshots.remove(({ index }) => !this.#isNeeded(index));
     await wal.release(oldest.index);
     monitor.measure();
   }
@@ -223,8 +241,24 @@ export class Snapshotter<R> {
     }
   }
 
-  /** Saves a snapshot received from the leader to disk. */
-  async receive(content: AsyncIterable<Uint8Array>, expected: SnapshotMark): Promise<void> {
+  /** Saves the leader's snapshot, and calls `offer` to pass it to the Raft core. One that the core does not accept is deleted. */
+  async receive(content: AsyncIterable<Uint8Array>, mark: SnapshotMark, offer: () => void): Promise<void> {
+    this.#incoming = { index: mark.index };
+    try {
+      await this.#saveIncoming(content, mark);
+      offer();
+    } finally {
+      this.#incoming = {};
+      if (this.#options.raft.snapshot.index !== mark.index) {
+        this.#pruneLater();
+        // The next transfer needs the space, and may use the same file name.
+        await this.#tasks;
+      }
+      this.#incoming = undefined;
+    }
+  }
+
+  async #saveIncoming(content: AsyncIterable<Uint8Array>, expected: SnapshotMark): Promise<void> {
     const { snapshots, monitor } = this.#options;
     const { header, chunks } = await decodeSnapshot(content);
     if (header.index !== expected.index || header.term !== expected.term) {

@@ -15,7 +15,7 @@ export interface ArchivedEntry extends Omit<Entry, 'data'>, Extent {}
 export interface EntryArchive {
   readonly keptBytesMax: number;
   /** The place of a stable entry's data, which stays readable until the log is compacted beyond it. */
-  placeOf(index: number): Place;
+  placeOf(entry: Pick<Entry, 'index' | 'term'>): Place;
 }
 
 export function archiveEntry({ index, term, type, data }: Entry, { source, position }: Place): ArchivedEntry {

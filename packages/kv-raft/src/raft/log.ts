@@ -18,8 +18,9 @@ interface PendingWrite {
 /**
  * The Raft log after its compacted prefix, with the stable, committed and applied indexes.
  *
- * Invariant: compactedIndex <= applied <= committed <= lastIndex; stableIndex <= lastIndex. Only entries that are both committed
- * and stable are returned for applying.
+ * Invariant: applied <= committed <= lastIndex, and stableIndex <= lastIndex. Neither applied nor stableIndex is below
+ * compactedIndex, except until a received snapshot is restored and persisted. Only entries that are both committed and stable
+ * are returned for applying. `#checkInvariants` asserts this after each change.
  */
 export class RaftLog {
   /** Entry i of the log is at #entries[i - compactedIndex - 1]. */
@@ -42,10 +43,12 @@ export class RaftLog {
   stableIndex: number;
   /** Last index returned to the driver for persisting. */
   #writing: number;
-  /** Writes that the driver has not acknowledged yet, in order. */
+  /** Writes that the driver has not acknowledged yet, in order. Invariant: their last indexes do not decrease. */
   readonly #writes: PendingWrite[] = [];
   /** A received snapshot that has not been returned in a Ready yet. */
   #incoming: SnapshotMetadata | undefined;
+  /** The index of the latest received snapshot. */
+  #receivedIndex = 0;
 
   constructor(snapshot: SnapshotMetadata, entries: readonly (Entry | ArchivedEntry)[], archive?: EntryArchive) {
     this.snapshot = snapshot;
@@ -61,6 +64,21 @@ export class RaftLog {
     this.#entries = [...entries];
     this.stableIndex = this.lastIndex;
     this.#writing = this.lastIndex;
+  }
+
+  #checkInvariants(): void {
+    const { applied, committed, stableIndex, lastIndex } = this;
+    assert(applied <= this.#applying && this.#applying <= committed, 'only committed entries may be applied');
+    assert(committed <= lastIndex, 'the commit index must be within the log');
+    assert(
+      Math.max(stableIndex, this.#writes.at(-1)?.lastIndex ?? 0) <= this.#writing && this.#writing <= lastIndex,
+      'only entries that were written may be stable',
+    );
+    assert(this.#applying <= Math.max(stableIndex, this.#receivedIndex), 'only stable entries may be applied');
+    assert(
+      this.#compactedIndex <= Math.max(Math.min(applied, stableIndex), this.#receivedIndex),
+      'only applied entries may be compacted',
+    );
   }
 
   get compactedIndex(): number {
@@ -102,6 +120,7 @@ export class RaftLog {
     assert(first.index <= this.lastIndex + 1, 'the log must have no gaps');
     if (first.index <= this.lastIndex) this.#truncateAfter(first.index - 1);
     for (const entry of entries) this.#entries.push({ ...entry, data: this.#slabs.copy(entry.data) });
+    this.#checkInvariants();
   }
 
   #truncateAfter(index: number): void {
@@ -140,8 +159,8 @@ export class RaftLog {
   /** Moves the commit index forward. @returns whether it moved */
   commitTo(index: number): boolean {
     if (index <= this.committed) return false;
-    assert(index <= this.lastIndex, 'the commit index must be within the log');
     this.committed = index;
+    this.#checkInvariants();
     return true;
   }
 
@@ -196,6 +215,7 @@ export class RaftLog {
     this.#incoming = undefined;
     this.#writing = this.lastIndex;
     this.#writes.push({ id, lastIndex: this.lastIndex });
+    this.#checkInvariants();
     return { entries, snapshot };
   }
 
@@ -205,6 +225,7 @@ export class RaftLog {
       const write = this.#writes.shift();
       if (write !== undefined) this.stableIndex = Math.max(this.stableIndex, write.lastIndex);
     }
+    this.#checkInvariants();
   }
 
   get hasCommitted(): boolean {
@@ -221,14 +242,16 @@ export class RaftLog {
     if (!this.hasCommitted) return [];
     const entries = this.slice(this.#applying + 1, bytesMax, Math.min(this.committed, this.stableIndex));
     this.#applying += entries.length;
+    this.#checkInvariants();
     return entries;
   }
 
   appliedTo(index: number): void {
     if (index <= this.applied) return;
-    assert(index <= this.#applying, 'the applied index must not exceed the entries handed to the state machine');
-    this.#appliedBytes += this.#bytesInMemory(this.applied, index);
+    const before = this.applied;
     this.applied = index;
+    this.#checkInvariants();
+    this.#appliedBytes += this.#bytesInMemory(before, index);
     const archive = this.#archive;
     if (archive === undefined) return;
     while (this.#appliedBytes > archive.keptBytesMax) {
@@ -236,7 +259,7 @@ export class RaftLog {
       const entry = this.#entries[at] as Entry | ArchivedEntry;
       if (!('data' in entry)) continue;
       this.#appliedBytes -= entry.data.length;
-      this.#entries[at] = archiveEntry(entry, archive.placeOf(entry.index));
+      this.#entries[at] = archiveEntry(entry, archive.placeOf(entry));
     }
   }
 
@@ -253,6 +276,8 @@ export class RaftLog {
   /** Replaces the whole log with a snapshot from the leader. */
   restore(snapshot: SnapshotMetadata): void {
     assert(snapshot.index > this.committed, 'a snapshot must not roll back committed entries');
+    // The uncommitted entries may conflict with the snapshot, so they stop counting as stable, like any that are overwritten.
+    this.#truncateAfter(this.committed);
     this.#entries = [];
     this.#archivedIndex = snapshot.index;
     this.#appliedBytes = 0;
@@ -262,10 +287,9 @@ export class RaftLog {
     this.committed = snapshot.index;
     this.#applying = snapshot.index;
     this.#writing = snapshot.index;
-    // The snapshot file is already on disk. In-flight writes of the discarded entries must not advance the stable index.
-    for (const write of this.#writes) write.lastIndex = Math.min(write.lastIndex, this.stableIndex);
-    this.stableIndex = Math.min(this.stableIndex, snapshot.index);
+    this.#receivedIndex = snapshot.index;
     this.#incoming = snapshot;
+    this.#checkInvariants();
   }
 
   /** Records a snapshot that this member created. */
@@ -285,5 +309,6 @@ export class RaftLog {
     this.#entries = this.#entries.slice(index - this.#compactedIndex);
     this.#compactedIndex = index;
     this.#compactedTerm = term;
+    this.#checkInvariants();
   }
 }

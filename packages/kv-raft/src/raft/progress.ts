@@ -26,6 +26,10 @@ export class Progress {
   state: ProgressState = 'probe';
   /** In the `snapshot` state: the index of the in-flight snapshot. */
   pendingSnapshot = 0;
+  /** The wait after the last failed snapshot, in ticks; 0 if none has failed since the member last connected or caught up. */
+  snapshotBackoffTicks = 0;
+  /** The rest of that wait. */
+  snapshotWaitTicks = 0;
   /** Whether the member has responded since the last quorum check. */
   recentActive = false;
   isLearner: boolean;
@@ -67,6 +71,12 @@ export class Progress {
   becomeReplicate(): void {
     this.#reset('replicate');
     this.next = this.match + 1;
+    this.resetSnapshotBackoff();
+  }
+
+  resetSnapshotBackoff(): void {
+    this.snapshotBackoffTicks = 0;
+    this.snapshotWaitTicks = 0;
   }
 
   becomeSnapshot(index: number): void {

@@ -191,6 +191,8 @@ export class Raft {
       tickElection(state);
       return;
     }
+    for (const progress of state.tracker.progress.values())
+      if (progress.snapshotWaitTicks > 0) progress.snapshotWaitTicks--;
     state.heartbeatElapsed++;
     state.electionElapsed++;
     if (state.electionElapsed >= state.options.electionTicks) {
@@ -272,6 +274,7 @@ export class Raft {
     if (progress === undefined) return;
     progress.probeSent = false;
     progress.pingNeeded = true;
+    progress.resetSnapshotBackoff();
   }
 
   /** Reports whether a snapshot was delivered to a member. */

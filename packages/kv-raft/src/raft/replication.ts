@@ -83,7 +83,7 @@ function send(
 
 /** Sends the latest snapshot to a follower that needs compacted entries, provided that it was recently active. */
 function sendSnapshot(state: RaftState, to: bigint, progress: Progress): boolean {
-  if (!progress.recentActive) return false;
+  if (!progress.recentActive || progress.snapshotWaitTicks > 0) return false;
   const { snapshot } = state.log;
   progress.becomeSnapshot(snapshot.index);
   state.send({ type: 'MsgSnap', from: state.id, to, term: state.term, snapshot });

@@ -3,6 +3,9 @@ import { checkCommitted } from './divergence.ts';
 import type { MsgSnap } from './message.ts';
 import type { RaftState } from './state.ts';
 
+/** The wait after a failed transfer starts at one tick, and doubles up to this many election timeouts. */
+const BACKOFF_ELECTIONS_MAX = 30;
+
 /** Handles a MsgSnap on a follower. The driver has already received the snapshot's content. */
 export function handleSnapshot(state: RaftState, message: MsgSnap): void {
   const { log } = state;
@@ -25,8 +28,13 @@ export function handleSnapshot(state: RaftState, message: MsgSnap): void {
 export function reportSnapshot(state: RaftState, id: bigint, ok: boolean): void {
   const progress = state.tracker.progress.get(id);
   if (state.role !== 'leader' || progress?.state !== 'snapshot') return;
-  if (!ok) progress.pendingSnapshot = 0;
+  if (!ok) {
+    const ticksMax = BACKOFF_ELECTIONS_MAX * state.options.electionTicks;
+    progress.pendingSnapshot = 0;
+    progress.snapshotBackoffTicks = Math.min(ticksMax, 2 * progress.snapshotBackoffTicks || 1);
+    progress.snapshotWaitTicks = progress.snapshotBackoffTicks;
+  }
   progress.becomeProbe();
-  // Pause appends until the next append or heartbeat response, so that a failed snapshot is not resent immediately.
+  // Pause appends until the next append or heartbeat response.
   progress.probeSent = true;
 }

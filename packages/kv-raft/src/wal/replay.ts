@@ -142,7 +142,7 @@ export class WalReplay {
     this.#readBytes += entry.data.length;
     const { source } = payload;
     const position = payload.position + entry.data.byteOffset - payload.data.byteOffset;
-    this.places.add(entry.index, source, position);
+    this.places.add(entry, source, position);
     this.entries.push(
       this.#readBytes <= this.#keptBytesMax
         ? { ...entry, data: Buffer.from(entry.data) }

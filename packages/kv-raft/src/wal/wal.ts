@@ -5,7 +5,7 @@ import type { Place } from '../codec/extent.ts';
 import type { Disk, DiskFile } from '../disk/disk.ts';
 import { FileSources } from '../disk/file-sources.ts';
 import type { Entry, HardState } from '../raft/message.ts';
-import { EntryPlaces } from './entry-places.ts';
+import { EntryPlaces, type EntryId } from './entry-places.ts';
 import {
   beginRecord,
   endRecord,
@@ -51,7 +51,7 @@ interface PendingRecord {
   /** Index after the last entry of this record. */
   nextIndex: number | undefined;
   /** The offset of each entry's data in the record. */
-  readonly entries: { readonly index: number; readonly offset: number }[];
+  readonly entries: (EntryId & { readonly offset: number })[];
   readonly waiting: { readonly done: () => void; readonly fail: (error: unknown) => void }[];
 }
 
@@ -148,8 +148,8 @@ export class Wal {
   }
 
   /** The place of a durable entry's data. */
-  placeOf(index: number): Place {
-    return this.#places.of(index);
+  placeOf(entry: EntryId): Place {
+    return this.#places.of(entry);
   }
 
   /** Resolves when `batch` and all earlier batches are durable. After one rejection, every later call rejects too. */
@@ -196,7 +196,7 @@ export class Wal {
     }
     for (const entry of batch.entries ?? []) {
       writeEntry(writer, entry);
-      record.entries.push({ index: entry.index, offset: writer.length - entry.data.length });
+      record.entries.push({ index: entry.index, term: entry.term, offset: writer.length - entry.data.length });
     }
     const last = batch.entries?.at(-1);
     if (last !== undefined) record.nextIndex = last.index + 1;
@@ -233,7 +233,7 @@ export class Wal {
       throw error;
     }
     const { source } = this.#segments.at(-1) as Segment;
-    for (const { index, offset } of record.entries) this.#places.add(index, source, start + offset);
+    for (const entry of record.entries) this.#places.add(entry, source, start + entry.offset);
     this.#hardState = record.hardState ?? this.#hardState;
     this.#nextIndex = record.nextIndex ?? this.#nextIndex;
     if (writer.length <= RECORD_BYTES_TARGET && this.#spare.length < 2) this.#spare.push(writer);

@@ -9,7 +9,7 @@ import {
   type ConfChange,
   type ConfChangeSingle,
 } from '../../src/raft/conf-change.ts';
-import type { ConfState } from '../../src/raft/message.ts';
+import type { ConfState, Entry } from '../../src/raft/message.ts';
 import { voteResult } from '../../src/raft/quorum.ts';
 import { Cluster, voters } from './cluster.ts';
 
@@ -72,6 +72,53 @@ await t.test('snapshots', async (t) => {
       t.equal(cluster.raft(3).status.appliedIndex, cluster.raft(1).status.appliedIndex);
     },
   );
+
+  await t.test(
+    'the wait after failed snapshots doubles up to a limit, and ends when the member reconnects',
+    async (t) => {
+      const cluster = new Cluster(3);
+      cluster.elect(1);
+      cluster.isolate(3);
+      cluster.propose(1, 'a');
+      cluster.node(1).compact();
+      const sentAt: number[] = [];
+      let ticks = 0;
+      cluster.drop = ({ type }) => {
+        if (type !== 'MsgSnap') return false;
+        sentAt.push(ticks);
+        cluster.raft(1).reportSnapshot(3n, { ok: false });
+        return true;
+      };
+      while (++ticks < 1200) cluster.tick(1);
+      const waits = sentAt.slice(1).map((each, i) => each - (sentAt[i] ?? 0));
+      t.strictSame(waits, [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300]);
+      cluster.isolate();
+      cluster.raft(1).reportReachable(3n);
+      cluster.tick(1);
+      t.equal(cluster.raft(3).appliedIndex, cluster.raft(1).appliedIndex);
+    },
+  );
+
+  await t.test('entries after a snapshot are not stable by a write of the longer log that it replaced', async (t) => {
+    const { raft } = new Cluster(3).node(3);
+    const entriesAt = (first: number, length: number, term: number): Entry[] =>
+      Array.from({ length }, (_, i) => ({ index: first + i, term, type: 'normal', data: Buffer.from('x') }));
+    const append = { type: 'MsgApp', to: 3n } as const;
+    raft.step({ ...append, from: 1n, term: 1, index: 0, logTerm: 0, entries: entriesAt(1, 9, 1), commit: 0 });
+    raft.advance({ persisted: raft.ready().id });
+    const leader = { from: 2n, to: 3n, term: 2 };
+    raft.step({ ...leader, type: 'MsgHeartbeat', commit: 0, round: 0 });
+    const slow = raft.ready();
+    raft.step({ ...leader, type: 'MsgSnap', snapshot: { index: 5, term: 2, confState: voters(3) } });
+    raft.step({ ...append, ...leader, index: 5, logTerm: 2, entries: entriesAt(6, 2, 2), commit: 7 });
+    const replacing = raft.ready();
+    raft.advance({ persisted: slow.id, applied: 5 });
+    t.equal(raft.lastStableEntry.index, 0);
+    t.strictSame(raft.ready().committedEntries, []);
+    raft.advance({ persisted: replacing.id });
+    t.strictSame(raft.lastStableEntry, { term: 2, index: 7 });
+    t.match(raft.ready().committedEntries, [{ index: 6 }, { index: 7 }]);
+  });
 
   await t.test('a snapshot of entries that are already in the log only advances the commit index', async (t) => {
     const cluster = new Cluster(3);

@@ -13,7 +13,7 @@ await t.test('applied entries beyond the limit are read back from the WAL', asyn
   const entries = Array.from({ length: 20 }, (_, i) => entryAt(i + 1));
   const source = sources.of(Buffer.concat(entries.map(({ data }) => data)));
   source.retain();
-  const placeOf = (index: number): Place => ({ source, position: (index - 1) * 100 });
+  const placeOf = ({ index }: Pick<Entry, 'index'>): Place => ({ source, position: (index - 1) * 100 });
   const log = new RaftLog(snapshotAt(0), entries, { keptBytesMax: 300, placeOf });
   const archived = (): number => {
     sources.readBytes = 0;

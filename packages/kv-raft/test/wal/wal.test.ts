@@ -239,6 +239,17 @@ await t.test('the WAL on real files', async (t) => {
     await again.close();
   });
 
+  await t.test('an entry that is not written yet does not get the place of a discarded one', async (t) => {
+    const wal = await Wal.create(options(), metadata);
+    await wal.append({ entries: entries(1, 9) });
+    const discarded = wal.placeOf(entry(6));
+    await wal.append({ reset: { index: 5, term: 2 } });
+    t.throws(() => wal.placeOf(entry(6, 2)), /the entry must be in the WAL/u);
+    await wal.append({ entries: [entry(6, 2)] });
+    t.ok(wal.placeOf(entry(6, 2)).position > discarded.position);
+    await wal.close();
+  });
+
   await t.test('a directory lock is exclusive until it is released', async (t) => {
     const path = options().directory;
     await nodeDisk.makeDirectory(path);
