@@ -121,6 +121,11 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
     membership,
     logger,
   });
+  if (replay.skipped !== undefined)
+    logger.warn(
+      { path: replay.skipped.path, offset: replay.skipped.offset },
+      'skipped a damaged log record that the snapshot covers: check the disk',
+    );
   const marks = await snapshots.list();
   // An empty WAL counts as no log: the member crashed before its first write, or the WAL was truncated.
   const hasLog = replay.lastIndex > 0 || replay.marks.length > 0 || replay.hardState.term > 0;

@@ -143,15 +143,29 @@ export function recordAt(segment: Buffer, offset: number): WalRecord | undefined
   return isIntact(head, payload) ? { sequence: header.sequence, payload, end } : undefined;
 }
 
-/** Whether an intact record with a sequence number above `sequence` begins after `offset`. */
-export function hasRecordAfter(segment: Buffer, offset: number, sequence: number): boolean {
+/** Visits the records from `start` up to the first that is torn or corrupt. @returns the end offset of the last intact one */
+export function visitRecords(
+  segment: Buffer,
+  start: number,
+  visitor: (record: WalRecord, offset: number) => void,
+): number {
+  let at = start;
+  for (let record = recordAt(segment, at); record !== undefined; record = recordAt(segment, at)) {
+    visitor(record, at);
+    at = record.end;
+  }
+  return at;
+}
+
+/** The offset of the first intact record after `offset` that has a sequence number above `sequence`. */
+export function findRecordAfter(segment: Buffer, offset: number, sequence: number): number | undefined {
   const magic = Buffer.alloc(4);
   magic.writeUInt32BE(MAGIC);
   for (let at = segment.indexOf(magic, offset + 1); at !== -1; at = segment.indexOf(magic, at + 1)) {
     const record = recordAt(segment, at);
-    if (record !== undefined && record.sequence > sequence) return true;
+    if (record !== undefined && record.sequence > sequence) return at;
   }
-  return false;
+  return undefined;
 }
 
 /** Decodes a record's items. Entry data are views of `payload`. @throws DecodeError */

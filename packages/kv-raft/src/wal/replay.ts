@@ -6,14 +6,15 @@ import { archiveEntry, type ArchivedEntry } from '../raft/entry-archive.ts';
 import type { Entry, HardState } from '../raft/message.ts';
 import { EntryPlaces } from './entry-places.ts';
 import {
-  hasRecordAfter,
+  findRecordAfter,
   readItems,
   RECORD_HEADER_BYTES,
+  visitRecords,
   type SnapshotMark,
   type WalItem,
   type WalMetadata,
 } from './record.ts';
-import { SegmentReader } from './segment-reader.ts';
+import { SegmentReader, type Visitor } from './segment-reader.ts';
 
 /** The WAL has corruption that a torn write cannot explain. Acknowledged data may be lost. */
 export class WalCorruptError extends Error {
@@ -97,6 +98,12 @@ export class WalReplay {
   lastRecord: { readonly path: string; readonly offset: number; readonly end: number } | undefined;
   /** Bytes of a torn final write that were truncated. */
   tornBytes = 0;
+  /** The first damaged record that was skipped. */
+  skipped: WalCorruptError | undefined;
+  /** The damage that was skipped last, and the kinds of item that have yet to supersede what it may have held. */
+  #gap: { readonly error: WalCorruptError; readonly awaited: Set<'entry' | 'hard-state'> } | undefined;
+  /** Whether the next record need not follow `sequence`. */
+  #isAtGap = true;
   readonly #after: number;
   readonly #keptBytesMax: number;
   #readBytes = 0;
@@ -107,14 +114,56 @@ export class WalReplay {
     this.#keptBytesMax = keptBytesMax;
   }
 
+  /** Whether the replay is past the record of the snapshot that it starts from. That snapshot covers no later record. */
+  get isPastSnapshot(): boolean {
+    return this.#after === 0 || this.marks.some(({ index }) => index === this.#after);
+  }
+
+  /**
+   * Skips damage that the snapshot may cover. Nothing is lost if a hard state follows it, and if the log resumes no later than
+   * right after the snapshot, because an entry replaces all that have its index or a higher one.
+   * @throws `error` if the snapshot cannot cover it
+   */
+  skip(error: WalCorruptError): void {
+    if (this.isPastSnapshot) throw error;
+    this.skipped ??= error;
+    this.#gap = { error, awaited: new Set(['entry', 'hard-state']) };
+    this.#isAtGap = true;
+    this.lastIndex = 0;
+  }
+
+  /** @throws WalCorruptError unless the records so far supersede all that were skipped */
+  checkNothingLost(): void {
+    if (this.#gap !== undefined && this.#gap.awaited.size > 0) throw this.#gap.error;
+  }
+
+  /** Returns the visitor that adds a segment's records. */
+  visitorOf(path: string, source: ByteSource): Visitor {
+    return ({ sequence, payload: data }, offset) => {
+      if (this.#isAtGap ? sequence <= this.sequence : sequence !== this.sequence + 1)
+        throw new WalCorruptError(path, offset, `record ${sequence} follows record ${this.sequence}`);
+      const payload = { source, position: offset + RECORD_HEADER_BYTES, data };
+      try {
+        for (const item of readItems(data)) this.#add(item, payload);
+      } catch (cause) {
+        if (cause instanceof WalCorruptError) throw cause;
+        throw new WalCorruptError(path, offset, cause instanceof Error ? cause.message : 'unreadable', { cause });
+      }
+      this.#isAtGap = false;
+      this.sequence = sequence;
+      this.lastRecord = { path, offset, end: payload.position + data.length };
+    };
+  }
+
   /** `payload` is the record that the item was decoded from, and may be overwritten afterward. */
-  add(item: WalItem, payload: StoredBytes): void {
+  #add(item: WalItem, payload: StoredBytes): void {
     switch (item.type) {
       case 'metadata':
         this.metadata ??= item.metadata;
         return;
       case 'hard-state':
         this.hardState = item.hardState;
+        this.#gap?.awaited.delete('hard-state');
         return;
       case 'entry':
         this.#addEntry(item.entry, payload);
@@ -126,6 +175,7 @@ export class WalReplay {
         this.marks.push(item.mark);
         this.#truncate(0);
         this.lastIndex = item.mark.index;
+        this.#gap?.awaited.delete('entry');
         return;
       default:
         item satisfies never;
@@ -133,6 +183,7 @@ export class WalReplay {
   }
 
   #addEntry(entry: Entry, payload: StoredBytes): void {
+    if (this.#gap?.awaited.delete('entry') === true && entry.index > this.#after + 1) throw this.#gap.error;
     if (this.lastIndex !== 0 && entry.index > this.lastIndex + 1)
       throw new Error(`entry ${entry.index} does not follow entry ${this.lastIndex}`);
     this.lastIndex = entry.index;
@@ -157,7 +208,8 @@ export class WalReplay {
 }
 
 /**
- * Replays the segments that follow a snapshot. A torn write at the end is truncated durably.
+ * Replays the segments that follow a snapshot. Damage that the snapshot covers is skipped, and a torn write at the end is
+ * truncated durably.
  * @throws WalCorruptError
  */
 export async function replayWal(disk: Disk, directory: string, options: ReplayOptions = {}): Promise<WalReplay> {
@@ -171,15 +223,23 @@ export async function replayWal(disk: Disk, directory: string, options: ReplayOp
     const path = join(directory, segment.name);
     const expected = (segments[0]?.number ?? 0) + i;
     if (segment.number !== expected) throw new WalCorruptError(path, 0, `segment ${expected} is missing`);
-    const { end, size } = await replaySegment(replay, reader, path, { isFirst: i === 0, source: segment.source });
+    const visitor = replay.visitorOf(path, segment.source);
+    const { end: intact, size } = await reader.visit(path, visitor);
+    const end =
+      intact === size ? size : resumeAfterDamage(replay, { path, bytes: await readWhole(disk, path), visitor }, intact);
     if (end === size) continue;
-    if (i < segments.length - 1) throw new WalCorruptError(path, end, 'a record is damaged and segments follow');
+    if (i < segments.length - 1) {
+      replay.skip(new WalCorruptError(path, end, 'a record is damaged and segments follow'));
+      continue;
+    }
     if (end === 0) throw new WalCorruptError(path, 0, 'the first record is damaged');
-    if (hasRecordAfter(await readWhole(disk, path), end, replay.sequence))
-      throw new WalCorruptError(path, end, 'a record is damaged and intact records follow');
+    // The records after the damage may have been part of a value, and the supposed torn write the rest of the log.
+    if (replay.skipped !== undefined && !replay.isPastSnapshot) throw replay.skipped;
+    replay.checkNothingLost();
     replay.tornBytes = size - end;
     await cut(disk, path, end);
   }
+  replay.checkNothingLost();
   const first = segments[0];
   if (first !== undefined && replay.metadata === undefined)
     throw new WalCorruptError(join(directory, first.name), 0, 'the metadata record is missing');
@@ -208,27 +268,18 @@ async function rewriteRecord(
   await disk.syncDirectory(directory);
 }
 
-/** @returns the end offset of the last intact record, and the segment's size */
-async function replaySegment(
+/** Replays the intact records that follow the damage at `offset`. @returns the end offset of the last intact record */
+function resumeAfterDamage(
   replay: WalReplay,
-  reader: SegmentReader,
-  path: string,
-  options: { readonly isFirst: boolean; readonly source: ByteSource },
-): Promise<{ readonly end: number; readonly size: number }> {
-  return await reader.visit(path, (record, offset) => {
-    const isStart = options.isFirst && offset === 0;
-    if (!isStart && record.sequence !== replay.sequence + 1)
-      throw new WalCorruptError(path, offset, `record ${record.sequence} follows record ${replay.sequence}`);
-    try {
-      const payload = { source: options.source, position: offset + RECORD_HEADER_BYTES, data: record.payload };
-      for (const item of readItems(record.payload)) replay.add(item, payload);
-    } catch (cause) {
-      throw new WalCorruptError(path, offset, cause instanceof Error ? cause.message : 'unreadable', { cause });
-    }
-    const end = offset + RECORD_HEADER_BYTES + record.payload.length;
-    replay.sequence = record.sequence;
-    replay.lastRecord = { path, offset, end };
-  });
+  { path, bytes, visitor }: { readonly path: string; readonly bytes: Buffer; readonly visitor: Visitor },
+  offset: number,
+): number {
+  for (let end = offset; ;) {
+    const next = findRecordAfter(bytes, end, replay.sequence);
+    if (next === undefined) return end;
+    replay.skip(new WalCorruptError(path, end, 'a record is damaged and intact records follow'));
+    end = visitRecords(bytes, next, visitor);
+  }
 }
 
 async function cut(disk: Disk, path: string, size: number): Promise<void> {

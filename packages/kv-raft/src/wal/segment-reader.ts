@@ -1,9 +1,9 @@
 import type { Disk } from '../disk/disk.ts';
-import { recordAt } from './record.ts';
+import { visitRecords } from './record.ts';
 
 const READ_BYTES = 1 << 20;
 
-type Visitor = (record: { readonly sequence: number; readonly payload: Buffer }, offset: number) => void;
+export type Visitor = (record: { readonly sequence: number; readonly payload: Buffer }, offset: number) => void;
 
 /** Reads segments through one buffer. A new one for each read would trigger full garbage collections. */
 export class SegmentReader {
@@ -25,11 +25,8 @@ export class SegmentReader {
       for (let start = 0, wanted = Math.min(size, READ_BYTES); ;) {
         if (this.#buffer.length < wanted) this.#buffer = Buffer.allocUnsafeSlow(wanted);
         const bytes = this.#buffer.subarray(0, await file.read(this.#buffer, start));
-        let at = 0;
-        for (let record = recordAt(bytes, at); record !== undefined; record = recordAt(bytes, at)) {
-          visitor(record, start + at);
-          at = record.end;
-        }
+        const base = start;
+        const at = visitRecords(bytes, 0, (record, offset) => visitor(record, base + offset));
         if (start + this.#buffer.length >= size) return { end: start + at, size };
         if (at === 0) wanted = Math.min(size, 2 * this.#buffer.length);
         start += at;

@@ -2,6 +2,7 @@ import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { readStoppedCluster } from '../../src/backup/stopped-cluster.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { MIB, SingleMember } from './single-member.ts';
 
@@ -51,6 +52,26 @@ await t.test('damage to a segment that a snapshot covers does no harm', async (t
   await member.restart();
   await t.resolves(member.expect('a', MIB));
 });
+
+await t.test(
+  'a damaged record that a snapshot in the same segment covers stops neither member nor backup',
+  async (t) => {
+    const dataDir = t.testdir();
+    await using member = await SingleMember.start(dataDir, ['--snapshot-count=20']);
+    await member.put('a', 4000);
+    await takeSnapshot(member);
+    await member.put('b', 4000);
+    await member.stop();
+    flipByteOf('a', member.files('wal/*')[0]);
+    const { state, warnings } = await readStoppedCluster([dataDir]);
+    using store = state.store;
+    t.same([store.get('a', store.revision)?.value, store.keyCount, warnings], ['a'.repeat(4000), 3, []]);
+    await member.restart();
+    await member.put('c', 4000);
+    await member.restart();
+    for (const key of 'abc') await t.resolves(member.expect(key, 4000));
+  },
+);
 
 await t.test('the scratch files of earlier releases are removed, and no value is written twice', async (t) => {
   await using member = await SingleMember.start(t.testdir({ member: { scratch: 'x', 'log-scratch': 'x' } }));
