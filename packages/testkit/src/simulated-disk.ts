@@ -92,6 +92,10 @@ export class SimulatedDisk {
   fault: DiskFault | undefined;
   /** The minimum and maximum duration of a sync. */
   syncMs: readonly [number, number];
+  /** Called for each sync, which takes this much longer. */
+  stallMs: () => number = () => 0;
+  /** The size that `space` reports, if not `capacityBytes`. */
+  reportedBytes: number | undefined;
   /** The number of syncs and of bytes written, for test assertions. */
   readonly counts = { syncs: 0, bytes: 0 };
 
@@ -125,7 +129,8 @@ export class SimulatedDisk {
   }
 
   space(): { readonly totalBytes: number; readonly freeBytes: number } {
-    return { totalBytes: this.capacityBytes, freeBytes: this.capacityBytes - this.otherBytes - this.usedBytes };
+    const freeBytes = this.capacityBytes - this.otherBytes - this.usedBytes;
+    return { totalBytes: this.reportedBytes ?? this.capacityBytes, freeBytes };
   }
 
   openReader(path: string): { read(target: Uint8Array, position: number): number; close(): void } {
@@ -171,8 +176,7 @@ export class SimulatedDisk {
   }
 
   /** Runs `fn` after a simulated delay. The promise never settles if the process dies in the meantime. */
-  async #call<T>(fn: () => T, ms = 0): Promise<T> {
-    const life = this.#life;
+  async #call<T>(fn: () => T, ms = 0, life = this.#life): Promise<T> {
     await this.#options.clock.sleep(ms);
     if (life !== this.#life) return await new Promise<never>(() => undefined);
     return fn();
@@ -244,10 +248,13 @@ export class SimulatedDisk {
   }
 
   #file(path: string, inode: Inode): SimulatedFile {
+    // The code of a killed process can still run, if it was waiting for a turn of the event loop.
+    const life = this.#life;
+    const call = <T>(fn: () => T, ms = 0): Promise<T> => this.#call(fn, ms, life);
     return {
-      size: () => this.#call(() => inode.cached.length),
+      size: () => call(() => inode.cached.length),
       read: (target, position) =>
-        this.#call(() => {
+        call(() => {
           const part = inode.cached.subarray(position, position + target.length);
           target.set(part);
           return part.length;
@@ -255,7 +262,7 @@ export class SimulatedDisk {
       write: (bytes, position) => {
         // Copy the bytes, because the caller may reuse its buffer once the write completes.
         const copy = Buffer.from(bytes);
-        return this.#call(() => {
+        return call(() => {
           if (this.fault === 'write') throw systemError('EIO', path);
           if (this.fault === 'full') {
             // A full disk accepts a partial write.
@@ -268,9 +275,9 @@ export class SimulatedDisk {
           inode.change({ type: 'write', position, bytes: copy });
         });
       },
-      truncate: (size) => this.#call(() => inode.change({ type: 'truncate', size })),
+      truncate: (size) => call(() => inode.change({ type: 'truncate', size })),
       datasync: () =>
-        this.#call(
+        call(
           () => {
             if (this.fault === 'sync') {
               // As on Linux, a failed fsync discards the dirty data, and the next fsync succeeds.
@@ -280,9 +287,9 @@ export class SimulatedDisk {
             this.counts.syncs++;
             inode.sync();
           },
-          this.#options.random.integer(...this.syncMs),
+          this.#options.random.integer(...this.syncMs) + this.stallMs(),
         ),
-      close: () => this.#call(() => undefined),
+      close: () => call(() => undefined),
     };
   }
 }

@@ -11,6 +11,7 @@ export const REQUEST_TIMEOUT_MS = 3000;
 const KEYS = 8;
 const LEASES_MAX = 12;
 const BURST = 12;
+const BALLAST_KEYS = 10;
 
 const operations = ['put', 'get', 'stale-get', 'old-get', 'delete', 'cas', 'batch', 'compact', 'burst'] as const;
 type OperationName = (typeof operations)[number];
@@ -74,14 +75,18 @@ export class Clients {
 
   async #loop(random: SeededRandom, work: (random: SeededRandom) => Promise<void>): Promise<void> {
     while (this.active) {
-      try {
-        await work(random);
-      } catch (error) {
-        // The member exits with that error too, which is allowed only after injected damage.
-        if (!(error instanceof DamagedFileError))
-          this.#oracle.fail(`a client fails: ${error instanceof Error ? error.stack : String(error)}`);
-      }
+      await this.#checked(work(random));
       await this.#options.clock.sleep(random.integer(1, 60));
+    }
+  }
+
+  async #checked(work: Promise<unknown>): Promise<void> {
+    try {
+      await work;
+    } catch (error) {
+      // The member exits with that error too, which is allowed only after injected damage.
+      if (!(error instanceof DamagedFileError))
+        this.#oracle.fail(`a client fails: ${error instanceof Error ? error.stack : String(error)}`);
     }
   }
 
@@ -164,10 +169,22 @@ export class Clients {
     return bytes(`k${random.integer(0, KEYS - 1)}`);
   }
 
-  /** A burst of writes at one member, which gives an isolated leader a long uncommitted log. */
-  async #burst(random: SeededRandom): Promise<void> {
-    const running = this.#pick(random);
-    await Promise.all(Array.from({ length: BURST }, async () => await this.#put(random, running)));
+  async #burst(random: SeededRandom, running = this.#pick(random), length = BURST): Promise<void> {
+    await Promise.all(Array.from({ length }, async () => await this.#put(random, running)));
+  }
+
+  /** Sends many writes to one member at once. */
+  flood({ running }: Host, count: number): void {
+    if (running !== undefined) void this.#checked(this.#burst(this.#random.fork(), running, count));
+  }
+
+  /** Stores values that no client changes, so that snapshots take much of a disk. */
+  async addBallast(totalBytes: number): Promise<void> {
+    const random = this.#random.fork();
+    for (let i = 0; i < BALLAST_KEYS; i++) {
+      const request = { key: bytes(`ballast/${i}`), value: bytes(this.#nextTag().padEnd(totalBytes / BALLAST_KEYS)) };
+      await this.#checked(this.#ask(this.#pick(random), ({ services }) => services.kv.put(request), ['noSpace']));
+    }
   }
 
   async #put(random: SeededRandom, running = this.#pick(random)): Promise<void> {

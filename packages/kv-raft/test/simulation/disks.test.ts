@@ -144,8 +144,35 @@ await t.test('a leader replaces a damaged snapshot that a follower needs', async
   t.equal(lagging.running?.machine.store.revision, 31);
 });
 
+await t.test('a follower deletes a snapshot from a deposed leader, and has room for the next', async (t) => {
+  using store = await Store.start();
+  const [lagging, successor] = store.followers;
+  await store.fill(12);
+  lagging.kill();
+  for (let i = 0; i < 30; i++) {
+    await store.put('changing');
+    await store.compact();
+  }
+  // One snapshot fits.
+  await store.leaveFree([lagging], 24);
+  let transfers = 0;
+  lagging.transferMs = () => {
+    if (transfers++ > 0) return 0;
+    const transferee = successor.running?.member.status().memberId ?? 0n;
+    void store.leader.running?.member.transferLeader(transferee, { signal: new AbortController().signal });
+    return 500;
+  };
+  lagging.start();
+  const revision = store.leader.running?.machine.store.revision;
+  await store.members.until(() => lagging.running?.machine.store.revision === revision, 10_000);
+  t.equal(store.members.leader, successor);
+  t.equal(lagging.running?.machine.store.revision, revision);
+  await store.members.clock.advance(100);
+  t.equal(lagging.disk.paths().filter((each) => each.includes('/snap/')).length, 1);
+});
+
 await t.test('no invariant is violated on small disks that are damaged and lose power', async (t) => {
   const faults = ['small-disk', 'live-rot', 'crash'];
-  const report = await new Simulation({ seed: 1, members: 3, faults, durationMs: 6000 }).run();
+  const report = await new Simulation({ seed: 2, members: 3, faults, durationMs: 6000 }).run();
   t.ok(report.snapshotsRestored > 0);
 });

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import type { SeededRandom, VirtualClock } from '@naru/testkit';
 import type { Message } from '../../src/raft/message.ts';
-import { recordAt } from '../../src/wal/record.ts';
 import type { Host } from './host.ts';
+import { replayedRecords } from './replayed-records.ts';
 import type { MemberNetwork } from './simulated-transport.ts';
 
 /** The kinds of fault. Each seed disables some, so that they do not mask the others. */
@@ -31,10 +31,14 @@ export const faultNames = [
   'restart-all',
   'small-disk',
   'live-rot',
+  'lost-tail',
+  'slow-write',
+  'election-during-transfer',
+  'tight-disk',
 ] as const;
 export type FaultName = (typeof faultNames)[number];
 
-/** Faults that are single events. The others apply continuously. */
+/** Faults that are single events. The others apply continuously, and one does both. */
 const moments = [
   'partition',
   'one-way-partition',
@@ -51,6 +55,8 @@ const moments = [
   'wipe',
   'restart-all',
   'live-rot',
+  'lost-tail',
+  'election-during-transfer',
 ] as const satisfies readonly FaultName[];
 
 /** Bounds of a sync's duration on a healthy disk. */
@@ -64,6 +70,8 @@ export interface FaultsOptions {
   readonly hosts: () => readonly Host[];
   /** Restarts a host's process, if that is allowed. */
   readonly restart: (host: Host) => void;
+  /** Sends this many writes to one member at once. */
+  readonly flood: (host: Host, count: number) => void;
   readonly onWipe: (memberId: bigint) => void;
   readonly note: (text: string) => void;
 }
@@ -74,6 +82,7 @@ export class Faults {
   readonly #moments: readonly (typeof moments)[number][];
   readonly #heldUntilMs = new Map<Host, number>();
   #active = true;
+  #isolatedUntilMs = 0;
 
   constructor(options: FaultsOptions) {
     this.#options = options;
@@ -88,9 +97,31 @@ export class Faults {
     faults.delayMs = enabled.has('delay') ? [0, random.pick([10, 50, 300])] : [0, 2];
   }
 
+  /** Adds the continuous faults to a new host. */
+  attach(host: Host): void {
+    const { enabled, clock, hosts, note } = this.#options;
+    const random = this.#options.random.fork();
+    let lastSyncMs = 0;
+    if (enabled.has('slow-write'))
+      host.disk.stallMs = () => {
+        // As with a disk that has spun down, the first write after a pause is the most likely to be slow.
+        const chance = host.hasSeenElection && clock.monotonic() - lastSyncMs > 1500 ? 0.7 : 0.001;
+        lastSyncMs = clock.monotonic();
+        return this.#active && random.chance(chance) ? random.integer(200, 2000) : 0;
+      };
+    if (enabled.has('election-during-transfer'))
+      host.transferMs = () => {
+        if (!this.#active || random.chance(0.3)) return 0;
+        note(`the leader changes while ${host.name} receives a snapshot`);
+        for (const { running } of hosts()) void running?.member.tryTransferLeadership();
+        return random.integer(0, 500);
+      };
+  }
+
   inject(): void {
-    const { random, hosts, note } = this.#options;
-    if (this.#moments.length === 0) return;
+    const { random, hosts, clock, note } = this.#options;
+    // Most faults would end a leader's isolation, or keep the others from taking a snapshot meanwhile.
+    if (this.#moments.length === 0 || (clock.monotonic() < this.#isolatedUntilMs && random.chance(0.9))) return;
     const host = this.#victim();
     const fault = random.pick(this.#moments);
     note(`${fault} ${host.name}`);
@@ -117,6 +148,11 @@ export class Faults {
         return random.chance(0.2) ? this.#wipe(host) : this.#restartAll(host);
       case 'restart-all':
         return this.#restartAll(undefined);
+      case 'lost-tail':
+        return this.#loseTail();
+      case 'election-during-transfer':
+        // The member misses enough entries to need a snapshot.
+        return hosts().every(({ isUp }) => isUp) ? this.#stopFor(host, random.integer(2000, 5000)) : undefined;
       case 'pause':
         return host.pause(random.integer(10, 5000));
       case 'transfer':
@@ -186,6 +222,25 @@ export class Faults {
       some,
       names.filter((name) => !some.includes(name)),
     );
+  }
+
+  /** The leader is cut off, and appends more entries than the others commit until it returns. */
+  #loseTail(): void {
+    const { random, network, hosts, clock, flood } = this.#options;
+    const leader = hosts().find(({ running }) => running?.member.isLeader === true);
+    if (leader === undefined || clock.monotonic() < this.#isolatedUntilMs) return;
+    const others = hosts().filter((each) => each !== leader);
+    if (others.length === 0) return;
+    network.partition(
+      [leader.name],
+      others.map(({ name }) => name),
+    );
+    flood(leader, random.integer(200, 600));
+    const isolatedMs = random.integer(3000, 6000);
+    this.#isolatedUntilMs = clock.monotonic() + isolatedMs + 1000;
+    // The clients may all be waiting for the old leader, and the new one needs entries to take a snapshot.
+    clock.after(isolatedMs - 500, () => flood(random.pick(others), 60));
+    clock.after(isolatedMs, () => network.heal());
   }
 
   #diskFault(host: Host): void {
@@ -275,40 +330,15 @@ export class Faults {
       host.disk.rot(path, offset);
   }
 
-  /** Flips a bit of the log that a restart needs, but not of its last record, where it would look like a torn write. */
+  /** Flips a bit of the log that a restart reads, but not of its last record, where it would look like a torn write. */
   #rot(host: Host): void {
     const { random } = this.#options;
     if (!this.#mayDamage(host)) return;
-    const place = random.pick(recordsOf(host, random));
-    if (place === undefined) return;
+    const records = replayedRecords(host).slice(0, -1);
+    if (records.length === 0) return;
+    const { path, offset, end, damage } = random.pick(records);
     this.#end(host, 'kill', random.integer(0, 500));
-    host.damage = 'log';
-    host.disk.rot(place.path, place.offset);
+    host.damage = damage;
+    host.disk.rot(path, random.integer(offset, end - 1));
   }
-}
-
-const indexInName = (path: string): number => Number.parseInt(path.slice(path.lastIndexOf('-') + 1), 16);
-
-function recordsOf(
-  host: Host,
-  random: SeededRandom,
-): ({ readonly path: string; readonly offset: number } | undefined)[] {
-  const dir = join(`/${host.name}`, 'member', 'wal');
-  const places: { readonly path: string; readonly offset: number }[] = [];
-  const paths = host.disk.paths();
-  const snapshotIndex = Math.max(0, ...paths.filter((each) => each.endsWith('.snap')).map(indexInName));
-  const segments = paths.filter((each) => each.startsWith(dir) && each.endsWith('.wal'));
-  for (const path of segments.slice(
-    segments.findLastIndex((each, i) => i === 0 || indexInName(each) <= snapshotIndex),
-  )) {
-    const segment = host.disk.contents(path);
-    for (let offset = 0; offset < segment.length;) {
-      const record = recordAt(segment, offset);
-      if (record === undefined) break;
-      places.push({ path, offset: random.integer(offset, record.end - 1) });
-      offset = record.end;
-    }
-  }
-  const known = places.slice(0, -1);
-  return known.length > 0 ? known : [undefined];
 }

@@ -16,6 +16,8 @@ import { SimulatedDiscovery } from './simulated-discovery.ts';
 import { SimulatedTransport, type MemberNetwork } from './simulated-transport.ts';
 
 const ELECTION_TIMEOUT_MS = 1000;
+/** Stands for 1 MiB in the size of log segments, and in the margins that a member keeps on a disk. */
+export const UNIT_BYTES = 2500;
 
 /** A member's state machine, checked by the oracle. */
 class WatchedMachine implements StateMachine<CommandResult> {
@@ -111,14 +113,19 @@ export class Host {
   life = 0;
   /** The process was started and has not ended, though it may not serve yet. */
   isUp = false;
-  /** The injected damage: a flipped bit in the log, in a snapshot or in any file of a live member, or the loss of the log or of all files. */
-  damage: 'log' | 'snapshot' | 'live' | 'wiped' | undefined;
+  /**
+   * The injected damage: a flipped bit in a log record that a restart needs (`log`) or that a snapshot covers (`covered`), in a
+   * snapshot, or in bytes that the member may or may not need (`live`); or the loss of the log or of all files.
+   */
+  damage: 'log' | 'covered' | 'snapshot' | 'live' | 'wiped' | undefined;
   /** The member will never serve again, because its files are damaged. */
   isRefused = false;
   /** It has served before. */
   hasServed = false;
   /** Its log shows that the cluster has held an election. */
   hasSeenElection = false;
+  /** Called while the member receives a snapshot, whose last bytes arrive this much later. */
+  transferMs: () => number = () => 0;
 
   constructor(options: HostOptions) {
     this.name = options.name;
@@ -153,7 +160,7 @@ export class Host {
       snapshotCount,
       snapshotCatchUpEntries: snapshotCount >> 2,
       logCacheBytes: 200,
-      walSegmentBytes: 10_000,
+      walSegmentBytes: 4 * UNIT_BYTES,
       batchBytesMax,
       stateMachine: machine,
       transport: () =>
@@ -162,6 +169,7 @@ export class Host {
           network: this.#options.network,
           clock,
           onReport: (id, report) => discovery.received(id, report),
+          transferMs: () => this.transferMs(),
           onSend: (message) => {
             // Both are sent only when their term is on disk.
             if (message.type === 'MsgAppResp' || message.type === 'MsgVote') this.hasSeenElection = true;

@@ -219,10 +219,26 @@ export const plants: readonly Plant[] = [
   {
     name: 'accept-damage-in-the-middle',
     file: 'wal/replay.ts',
-    find: 'if (hasRecordAfter(await readWhole(disk, path), end, replay.sequence))',
-    replace: 'if (size < 0)',
+    find: 'if (next === undefined) return end;',
+    replace: 'return end;',
     budget: 15,
     faults: ['bit-rot'],
+  },
+  {
+    name: 'discarded-entries-stay-stable',
+    file: 'raft/log.ts',
+    find: 'this.#truncateAfter(this.committed);',
+    replace: 'this.stableIndex = Math.min(this.stableIndex, snapshot.index);',
+    budget: 15,
+    faults: ['lost-tail', 'slow-write'],
+  },
+  {
+    name: 'refused-snapshot-stays',
+    file: 'driver/snapshotter.ts',
+    find: '!this.#isNeeded(index)',
+    replace: 'index < this.#latest.index && !this.#isNeeded(index)',
+    budget: 15,
+    faults: ['election-during-transfer', 'tight-disk'],
   },
   {
     name: 'trust-the-cache-after-a-failed-sync',

@@ -19,6 +19,7 @@ type Payload =
 export type MemberNetwork = SimulatedNetwork<Payload>;
 
 const SNAPSHOT_TIMEOUT_MS = 3000;
+const PIECE_BYTES = 700;
 
 /** Carries Raft messages over a simulated network, in their real wire encoding. */
 export class SimulatedTransport implements Transport {
@@ -27,6 +28,7 @@ export class SimulatedTransport implements Transport {
   readonly #clock: Clock;
   readonly #onSend: (message: Message) => void;
   readonly #onReport: (id: number, report: PeerReport) => void;
+  readonly #transferMs: () => number;
   readonly #names = new Map<bigint, string>();
   readonly #unreachable = new Set<bigint>();
   readonly #snapshots = new Map<number, (ok: boolean) => void>();
@@ -40,7 +42,10 @@ export class SimulatedTransport implements Transport {
     /** Called for each message that is sent, even if it is lost. */
     readonly onSend: (message: Message) => void;
     readonly onReport: (id: number, report: PeerReport) => void;
+    /** Called for each incoming snapshot, whose content takes this long to arrive. */
+    readonly transferMs: () => number;
   }) {
+    this.#transferMs = options.transferMs;
     this.#onReport = options.onReport;
     this.#name = options.name;
     this.#onSend = options.onSend;
@@ -120,7 +125,7 @@ export class SimulatedTransport implements Transport {
         const answer = (ok: boolean): void => {
           this.#network.send(this.#name, from, { type: 'answer', id, ok });
         };
-        this.#handlers?.snapshot(message, piecesOf(bytes)).then(
+        this.#handlers?.snapshot(message, this.#piecesOf(bytes)).then(
           () => answer(true),
           () => answer(false),
         );
@@ -144,13 +149,16 @@ export class SimulatedTransport implements Transport {
     }
   }
 
+  async *#piecesOf(bytes: Buffer): AsyncGenerator<Uint8Array> {
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+      if (at + PIECE_BYTES >= bytes.length) await this.#clock.sleep(this.#transferMs());
+      yield bytes.subarray(at, at + PIECE_BYTES);
+    }
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.#handlers = undefined;
     this.#network.detach(this.#name);
     await Promise.resolve();
   }
-}
-
-async function* piecesOf(bytes: Buffer): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < bytes.length; at += 700) yield bytes.subarray(at, at + 700);
 }

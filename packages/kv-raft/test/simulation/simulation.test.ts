@@ -16,6 +16,19 @@ await t.test('a member that has lost its files is refused and replaced, and no w
   }
 });
 
+await t.test(
+  'a member catches up from a snapshot despite its uncommitted tail, or a tight disk and a new leader',
+  async (t) => {
+    for (const options of [
+      { seed: 3, faults: ['lost-tail', 'slow-write'] },
+      { seed: 2, faults: ['tight-disk', 'election-during-transfer'] },
+    ]) {
+      const report = await new Simulation({ ...options, durationMs: 6000 }).run();
+      t.ok(report.snapshotsRestored > 0, options.faults.join());
+    }
+  },
+);
+
 async function timeToLeaderMs(options: { readonly seed: number; readonly syncMs: number }): Promise<number> {
   using members = await ThreeMembers.start(options);
   return await members.until(() => members.leader !== undefined);

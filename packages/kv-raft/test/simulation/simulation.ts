@@ -1,7 +1,7 @@
 import { SeededRandom, SimulatedNetwork, VirtualClock } from '@naru/testkit';
 import { Clients, REQUEST_TIMEOUT_MS } from './clients.ts';
 import { Faults, faultNames, QUICK_SYNC_MS, type FaultName } from './faults.ts';
-import { Host, type HostOptions } from './host.ts';
+import { Host, UNIT_BYTES, type HostOptions } from './host.ts';
 import { Oracle } from './oracle.ts';
 import { hostNameOf, Reconfigurations } from './reconfigurations.ts';
 import type { MemberNetwork } from './simulated-transport.ts';
@@ -49,7 +49,12 @@ const LEASE_CLIENTS = 2;
 const WATCHERS = 4;
 const SMALL_QUOTA_BYTES = 60_000;
 /** The clients fill such a disk within seconds. */
-const SMALL_DISK_BYTES = 160_000;
+const SMALL_DISK_BYTES = 64 * UNIT_BYTES;
+/** The lasting values on a tight disk, which outweigh the margins. */
+const BALLAST_BYTES = 80 * UNIT_BYTES;
+/** What the manual asks for, for the ballast and some history: twice the store's size, plus 32 MiB. */
+const TIGHT_DISK_BYTES = 2 * (BALLAST_BYTES + 16 * UNIT_BYTES) + 32 * UNIT_BYTES;
+const SPACE_FAULTS = ['small-quota', 'small-disk', 'tight-disk'] as const;
 const CLOCK_RATE = { min: 0.8, max: 1.2 };
 /** Share of the seeds in which faults begin while the cluster is still being founded. */
 const EARLY_FAULTS_SHARE = 0.25;
@@ -61,7 +66,7 @@ const refusals = {
   snapshot: /no usable snapshot|entries are missing/u,
   live: /^WalCorruptError|no usable snapshot|entries are missing/u,
   wiped: /^LostLogError|was removed from the cluster|entries are missing/u,
-} as const satisfies Record<NonNullable<Host['damage']>, RegExp>;
+} as const satisfies Record<Exclude<Host['damage'], 'covered' | undefined>, RegExp>;
 
 /**
  * Whole members (core, driver, log, snapshots, store, leases, watches) in one process on simulated disk, network and clock.
@@ -103,9 +108,6 @@ export class Simulation {
     });
     this.#wire = new WireOracle(this.#oracle);
     const network: MemberNetwork = new SimulatedNetwork({ clock: this.#clock, random: random.fork() });
-    this.#makeHost = this.#hostMaker(network);
-    const names = Array.from({ length: options.members ?? random.pick([3, 3, 4, 5]) }, (_, i) => `m${i + 1}`);
-    this.#hosts = names.map((name) => this.#makeHost(name, names));
     const hosts = (): readonly Host[] => this.#hosts;
     const shared = { clock: this.#clock, oracle: this.#oracle, hosts };
     this.#faults = new Faults({
@@ -114,9 +116,14 @@ export class Simulation {
       network,
       random: random.fork(),
       restart: (host) => this.#restart(host),
+      // With little room, most writes would only wait for their admission, which takes long to simulate.
+      flood: (host, count) => this.#clients.flood(host, host.disk.capacityBytes === Infinity ? count : count >> 4),
       onWipe: (id) => this.#wire.forgetVotes(id),
       note: (text) => this.#oracle.note(text),
     });
+    this.#makeHost = this.#hostMaker(network);
+    const names = Array.from({ length: options.members ?? random.pick([3, 3, 4, 5]) }, (_, i) => `m${i + 1}`);
+    this.#hosts = names.map((name) => this.#makeHost(name, names));
     this.#reconfigurations = new Reconfigurations({
       ...shared,
       random: random.fork(),
@@ -130,12 +137,14 @@ export class Simulation {
 
   #hostMaker(network: MemberNetwork): (name: string, firstNames: readonly string[] | undefined) => Host {
     const random = this.#random;
-    const snapshotCount = random.pick([20, 100, 1000]);
+    const needsTransfers = this.#enabled.has('lost-tail') || this.#enabled.has('election-during-transfer');
+    const snapshotCount = random.pick(needsTransfers ? [20, 20, 100] : [20, 100, 1000]);
     const batchBytesMax = random.pick([100, 500, 1 << 20]);
     const syncMs = this.#enabled.has('slow-sync') ? ([0, random.pick([10, 100, 400, 2000])] as const) : QUICK_SYNC_MS;
     const isSkewed = this.#enabled.has('clock-skew');
-    return (name, firstNames) =>
-      new Host({
+    const isTight = this.#enabled.has('tight-disk');
+    return (name, firstNames) => {
+      const made = new Host({
         name,
         initialCluster: () => this.#initialCluster(name, firstNames),
         clock: this.#clock,
@@ -146,14 +155,21 @@ export class Simulation {
         batchBytesMax,
         clockRate: isSkewed ? CLOCK_RATE.min + (CLOCK_RATE.max - CLOCK_RATE.min) * random.next() : 1,
         syncMs,
-        quotaBackendBytes: this.#enabled.has('small-quota') ? SMALL_QUOTA_BYTES : 1 << 30,
-        diskBytes: this.#enabled.has('small-disk') ? SMALL_DISK_BYTES : Infinity,
+        quotaBackendBytes: this.#enabled.has('small-quota')
+          ? SMALL_QUOTA_BYTES + (isTight ? BALLAST_BYTES : 0)
+          : 1 << 30,
+        diskBytes: isTight ? TIGHT_DISK_BYTES : this.#enabled.has('small-disk') ? SMALL_DISK_BYTES : Infinity,
         onSend: (host, message) => {
           this.#wire.sent(message);
           this.#faults.sent(host, message);
         },
         onFailure: (host, error) => this.#ended(host, error),
       });
+      // A member scales its margins by the disk's size.
+      if (isTight) made.disk.reportedBytes = SMALL_DISK_BYTES;
+      this.#faults.attach(made);
+      return made;
+    };
   }
 
   /** A founder keeps its flags, or is told that the cluster exists once it has served, as under `naru up`. */
@@ -185,6 +201,7 @@ export class Simulation {
   async run(): Promise<SimulationReport> {
     for (const host of this.#hosts) host.start();
     if (!this.#random.chance(EARLY_FAULTS_SHARE)) await this.#founding();
+    if (this.#enabled.has('tight-disk')) await this.#addBallast();
     this.#clients.start({ clients: CLIENTS, leaseClients: LEASE_CLIENTS });
     for (const watcher of this.#watchers) watcher.start();
     const end = this.#clock.monotonic() + this.#durationMs;
@@ -202,6 +219,13 @@ export class Simulation {
   async #founding(): Promise<void> {
     const isFounded = (): boolean => this.#hosts.every(({ hasServed }) => hasServed);
     while (!isFounded() && this.#clock.monotonic() < FOUNDING_MS_MAX) await this.#advance(20);
+  }
+
+  async #addBallast(): Promise<void> {
+    await this.#founding();
+    const ballast = { isStored: false };
+    void this.#clients.addBallast(BALLAST_BYTES).then(() => (ballast.isStored = true));
+    while (!ballast.isStored) await this.#advance(20);
   }
 
   async #advance(ms: number): Promise<void> {
@@ -232,7 +256,11 @@ export class Simulation {
     }
     // The peers that it asks may not know of it yet.
     if ((!host.hasServed || host.damage === 'wiped') && /peerURLs|peer urls|local name/u.test(reason.message)) return;
-    if (host.damage === undefined || !refusals[host.damage].test(`${reason.name}: ${reason.message}`))
+    if (
+      host.damage === undefined ||
+      host.damage === 'covered' ||
+      !refusals[host.damage].test(`${reason.name}: ${reason.message}`)
+    )
       this.#oracle.fail(`${host.name} ends: ${reason.stack}`);
     if (host.damage === 'wiped') this.#wiped++;
     host.isRefused = true;
@@ -259,7 +287,7 @@ export class Simulation {
     await this.#until('all members serve, and lost ones are replaced', () => this.#isInOrder());
     const { acknowledged } = this.#clients.counts;
     await this.#until('there is progress', () => {
-      if (this.#enabled.has('small-quota') || this.#enabled.has('small-disk')) void this.#makeRoom();
+      if (SPACE_FAULTS.some((name) => this.#enabled.has(name))) void this.#makeRoom();
       return this.#clients.counts.acknowledged >= acknowledged + 30;
     });
     this.#clients.active = false;
