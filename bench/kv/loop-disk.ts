@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileSystemSize } from '@naru/node';
 
 /** The unit of a block device's `stat` file, whatever the device's own sector size. */
 const SECTOR_BYTES = 512;
@@ -40,8 +41,8 @@ export class LoopDisk implements Disposable {
 
   /** Includes preallocated space, and files that are unlinked but still open. */
   get usedBytes(): number {
-    const { blocks, bfree, bsize } = statfsSync(this.directory);
-    return (blocks - bfree) * bsize;
+    const { capacityBytes, freeBytes } = fileSystemSize(statfsSync(this.directory));
+    return capacityBytes - freeBytes;
   }
 
   /** Includes the journal, but not what is still in the page cache. */

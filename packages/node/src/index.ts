@@ -19,6 +19,7 @@ export {
   removeCgroup,
   type CgroupLimits,
 } from './cgroups.ts';
+export { fileSystemSize } from './file-system-size.ts';
 export { HELLO_IMAGE, importedNames, importMarkerOf, isImportMarker } from './imported-images.ts';
 export { listeningSockets, socketInodesOf } from './listening-sockets.ts';
 export { ensurePropagation, restorePropagation } from './mount-propagation.ts';

@@ -2,6 +2,7 @@ import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from '@naru/component';
+import { fileSystemSize } from '@naru/node';
 import { metadataOf } from '../storage/object-codec.ts';
 import type { CachedObject } from './cached-object.ts';
 
@@ -93,9 +94,9 @@ export class LargeObjectFile implements Disposable {
 
   #checkSpace(growthBytes: number): void {
     if (growthBytes <= 0) return;
-    const { blocks, bavail, bsize } = fs.statfsSync(this.#options.dir);
+    const { capacityBytes, availableBytes } = fileSystemSize(fs.statfsSync(this.#options.dir));
     // Some file systems report no sizes.
-    if (blocks > 0 && bavail * bsize - growthBytes < FREE_BYTES_MIN) throw new Error('the disk is nearly full');
+    if (capacityBytes > 0 && availableBytes - growthBytes < FREE_BYTES_MIN) throw new Error('the disk is nearly full');
   }
 
   #read({ offsets, size, iv, tag }: Location): Buffer {

@@ -102,7 +102,8 @@ await t.test("an object stays in memory if it would take the last of the store's
   using file = newFile(t.testdir());
   let bavail = 17;
   const { statfsSync } = fs;
-  Object.assign(fs, { statfsSync: () => ({ blocks: 100, bavail, bsize: MIB }) });
+  // As on virtiofs, the transfer size is larger than a block.
+  Object.assign(fs, { statfsSync: () => ({ blocks: 100, bavail, frsize: MIB, bsize: 256 * MIB }) });
   t.teardown(() => Object.assign(fs, { statfsSync }));
   const first = file.keep(cached('a'));
   bavail = 16;

@@ -1,6 +1,6 @@
 import { statfsSync } from 'node:fs';
 import { messageOf, type Clock, type Logger } from '@naru/component';
-import { importedNames } from '@naru/node';
+import { fileSystemSize, importedNames } from '@naru/node';
 import type { ImageStore, RuntimeService, StoredImage } from '../runtime-service.ts';
 
 /** Upstream's ImageGCPeriod. */
@@ -142,6 +142,5 @@ export class ImageGCManager {
 }
 
 function readDisk(dir: string): Disk {
-  const { blocks, bavail, bsize } = statfsSync(dir);
-  return { capacityBytes: blocks * bsize, availableBytes: bavail * bsize };
+  return fileSystemSize(statfsSync(dir));
 }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { statfsSync } from 'node:fs';
 import { arch, cpus, freemem, hostname, release, totalmem } from 'node:os';
-import { readOrEmpty } from '@naru/node';
+import { fileSystemSize, readOrEmpty } from '@naru/node';
 import type { Observation, Observations } from '../plan/eviction.ts';
 import type { Machine } from '../plan/node-status.ts';
 
@@ -10,13 +10,12 @@ const architectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '3
 const readText = (path: string): string => readOrEmpty(path).trim();
 
 export function readMachine(rootDir: string): Machine {
-  const disk = statfsSync(rootDir);
   const osImage = /^PRETTY_NAME="?([^"\n]*)/mu.exec(readText('/etc/os-release'))?.[1] ?? 'Linux';
   const machineID = readText('/etc/machine-id') || createHash('md5').update(hostname()).digest('hex');
   return {
     cpu: cpus().length,
     memoryBytes: totalmem(),
-    ephemeralStorageBytes: disk.blocks * disk.bsize,
+    ephemeralStorageBytes: fileSystemSize(statfsSync(rootDir)).capacityBytes,
     hostname: hostname().toLowerCase(),
     architecture: architectures[arch()] ?? arch(),
     kernelVersion: release(),
@@ -33,11 +32,12 @@ export function observeMachine(rootDir: string, imageDir: string | undefined): O
   const pids = Number(readText('/proc/sys/kernel/pid_max') || 32_768);
   const running = Number(readText('/proc/loadavg').split(' ')[3]?.split('/')[1] ?? 0);
   const disk = (dir: string): readonly [Observation, Observation | undefined] => {
-    const { blocks, bavail, bsize, files, ffree } = statfsSync(dir);
+    const stats = statfsSync(dir);
+    const { availableBytes, capacityBytes } = fileSystemSize(stats);
     // Some file systems report no inode count.
     return [
-      { available: bavail * bsize, capacity: blocks * bsize },
-      files === 0 ? undefined : { available: ffree, capacity: files },
+      { available: availableBytes, capacity: capacityBytes },
+      stats.files === 0 ? undefined : { available: stats.ffree, capacity: stats.files },
     ];
   };
   const [node, inodes] = disk(rootDir);

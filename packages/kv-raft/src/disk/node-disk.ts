@@ -3,6 +3,7 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { lockDirectory, syncDirectory } from '@naru/component';
+import { fileSystemSize } from '@naru/node';
 import type { Disk, DiskFile, DiskSpace, FileReader, OpenOptions } from './disk.ts';
 
 const { O_CREAT, O_DSYNC, O_NOATIME, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants;
@@ -48,9 +49,9 @@ export const nodeDisk: Disk = {
 
 function space(path: string): DiskSpace | undefined {
   try {
-    const { bsize, blocks, bavail } = fs.statfsSync(path);
+    const { capacityBytes, availableBytes } = fileSystemSize(fs.statfsSync(path));
     // ramfs and some FUSE file systems report no size.
-    return blocks === 0 ? undefined : { totalBytes: blocks * bsize, freeBytes: bavail * bsize };
+    return capacityBytes === 0 ? undefined : { totalBytes: capacityBytes, freeBytes: availableBytes };
   } catch {
     // If the disk is broken, the next write reports it.
     return undefined;

@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileSystemSize } from '@naru/node';
 import { eventually, StoreCluster, type StoreMember } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 
@@ -38,8 +39,8 @@ await t.test('a member starts and accepts small writes with less free space than
   await onDisk(1, 64, async (cluster) => {
     for (let i = 0; i < 12; i++) await put(cluster, `large-${i}`, MIB);
     await cluster.stopAll('SIGTERM');
-    const { bavail, bsize } = statfsSync(cluster.directory);
-    writeFileSync(join(cluster.directory, 'other'), Buffer.alloc(bavail * bsize - 10 * MIB));
+    const { availableBytes } = fileSystemSize(statfsSync(cluster.directory));
+    writeFileSync(join(cluster.directory, 'other'), Buffer.alloc(availableBytes - 10 * MIB));
     await cluster.startAll();
     for (let i = 0; i < 20; i++) await put(cluster, 'small', 400);
     await t.rejects(put(cluster, 'large', MIB), /database space exceeded/u);

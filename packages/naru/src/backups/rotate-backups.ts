@@ -3,7 +3,7 @@ import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { syncDirectory } from '@naru/component';
-import { removeTree } from '@naru/node';
+import { fileSystemSize, removeTree } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import { processStartTime } from '../process/process-table.ts';
 import type { CommandContext } from '../base/terminal.ts';
@@ -24,11 +24,11 @@ const RESERVE_BYTES = 256 << 20;
 const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
 
 async function requireSpace(dir: string, snapshotBytes: number): Promise<void> {
-  const { bavail, bsize } = await statfs(dir);
+  const { availableBytes } = fileSystemSize(await statfs(dir));
   const needed = COPIES * snapshotBytes + RESERVE_BYTES;
-  if (bavail * bsize < needed)
+  if (availableBytes < needed)
     throw new RefusedError(
-      `not enough disk space in ${dir}: ${mib(needed)} needed, ${mib(bavail * bsize)} free; free some, or change --backup-dir`,
+      `not enough disk space in ${dir}: ${mib(needed)} needed, ${mib(availableBytes)} free; free some, or change --backup-dir`,
     );
 }
 
