@@ -503,6 +503,8 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('delete list watch', 'core', 'pods'),
     rule('get list', 'core', 'nodes'),
     rule('patch', 'core', 'pods/status'),
+    // Not upstream's: the metrics report the use of the memory budget.
+    urls('get', '/metrics'),
   ],
   'pv-protection-controller': [rule('get list update watch', 'core', 'persistentvolumes'), eventsRule],
   'pvc-protection-controller': [

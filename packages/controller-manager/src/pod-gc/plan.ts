@@ -1,8 +1,11 @@
 /** Selects the pods to garbage collect. */
 import { parseTime, wellKnownTaints, type Node, type Pod, type Stored } from '@naru/api';
-import { isPodTerminal } from '../pod/plan/pod-state.ts';
+import { finishedMs, isPodTerminal } from '../pod/plan/pod-state.ts';
 
-type PodGcReason = 'terminated' | 'orphaned' | 'unscheduled-terminating' | 'out-of-service';
+/** How long a full cluster keeps a terminated pod, so that a client that polls can read its result. */
+const TERMINATED_KEPT_MS = 10_000;
+
+type PodGcReason = 'terminated' | 'orphaned' | 'unscheduled-terminating' | 'out-of-service' | 'memory-budget';
 
 export interface GcCandidate {
   readonly pod: Stored<Pod>;
@@ -32,6 +35,14 @@ export function planPodGc(
       for (const pod of terminated.toSorted(evictedThenOldest).slice(0, excess)) doomed.set(pod, 'terminated');
   }
   return [...doomed].map(([pod, reason]) => ({ pod, reason }));
+}
+
+/** The pods to delete if the cluster is above its memory budget. A Job's finalizer keeps its pods until they are counted. */
+export function planFullClusterGc(pods: readonly Stored<Pod>[], nowMs: number): readonly GcCandidate[] {
+  return pods
+    .filter((pod) => isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined)
+    .filter((pod) => nowMs - finishedMs(pod) >= TERMINATED_KEPT_MS)
+    .map((pod) => ({ pod, reason: 'memory-budget' }));
 }
 
 function isOutOfService({ spec, status }: Node): boolean {

@@ -2,7 +2,8 @@ import { formatTime, isNotFound, keyOf, nodes, pods, type Node, type Pod } from 
 import { unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
-import { planPodGc, type GcCandidate } from './plan.ts';
+import { MemoryBudgetCheck } from './memory-budget-check.ts';
+import { planFullClusterGc, planPodGc, type GcCandidate } from './plan.ts';
 
 /** Upstream's period. Pod GC is only a safety net behind other controllers, so its latency does not matter. */
 const GC_PERIOD_MS = 20_000;
@@ -11,12 +12,13 @@ const QUARANTINE_MS = 40_000;
 
 /**
  * Deletes pods of deleted nodes, terminating pods that are unscheduled or on out-of-service nodes, and the oldest terminated pods
- * beyond the threshold.
+ * beyond the threshold. Above the memory budget, it deletes all terminated pods.
  */
 export class PodGcController implements ControlLoop {
   readonly #context: ControllerContext;
   readonly #nodes: Informer<Node>;
   readonly #pods: Informer<Pod>;
+  readonly #budget: MemoryBudgetCheck;
   readonly #missingSince = new Map<string, number>();
   readonly #stop = new AbortController();
   #running: Promise<void> | undefined;
@@ -25,6 +27,7 @@ export class PodGcController implements ControlLoop {
     this.#context = context;
     this.#nodes = context.informers.informer(nodes);
     this.#pods = context.informers.informer(pods);
+    this.#budget = new MemoryBudgetCheck(context);
   }
 
   start(signal: AbortSignal): void {
@@ -62,6 +65,9 @@ export class PodGcController implements ControlLoop {
       if (each.reason === 'orphaned' && !missing.has(each.pod.spec?.nodeName ?? '')) continue;
       await this.#remove(each, signal);
     }
+    const terminated = planFullClusterGc(this.#pods.list(), this.#context.clock.now());
+    if (terminated.length > 0 && (await this.#budget.isExceeded(signal)))
+      for (const each of terminated) await this.#remove(each, signal);
   }
 
   /** The nodes of orphaned pods that have been missing for the quarantine period and that the API server confirms absent. */

@@ -1,5 +1,6 @@
 /** Exponential backoff for replacing a Job's failed pods. A successful pod resets it. */
-import { findCondition, parseTime, type Pod } from '@naru/api';
+import type { Pod } from '@naru/api';
+import { finishedMs } from '../../pod/plan/pod-state.ts';
 
 /** Delay after the first failure, doubled for each further one (upstream's value). */
 const BACKOFF_MS = 10_000;
@@ -26,15 +27,4 @@ export function nextBackoff(backoff: Backoff, succeeded: readonly Pod[], failed:
 export function backoffLeftMs({ failures, lastFailureMs }: Backoff, nowMs: number): number {
   if (failures === 0) return 0;
   return Math.max(0, lastFailureMs + Math.min(BACKOFF_MS_MAX, BACKOFF_MS * 2 ** (failures - 1)) - nowMs);
-}
-
-/** The pod's finish time: from its container statuses, else from when it became unready, else from its deletion. */
-export function finishedMs({ metadata, status }: Pod): number {
-  const ends = (status?.containerStatuses ?? []).map(({ state }) => parseTime(state?.terminated?.finishedAt));
-  if (ends.length > 0 && ends.every((ms) => !Number.isNaN(ms))) return Math.max(...ends);
-  const ready = findCondition(status?.conditions, 'Ready');
-  const notReadyMs = ready?.status === 'False' ? parseTime(ready.lastTransitionTime) : Number.NaN;
-  if (!Number.isNaN(notReadyMs)) return notReadyMs;
-  const deletionMs = parseTime(metadata.deletionTimestamp) - (metadata.deletionGracePeriodSeconds ?? 0) * 1000;
-  return Number.isNaN(deletionMs) ? parseTime(metadata.creationTimestamp) || 0 : deletionMs;
 }

@@ -1,7 +1,7 @@
 /** Counts a Job's active, succeeded and failed pods, including those that its status does not count yet. */
 import { hasFinalizer, isBeingDeleted, type Job, type Pod, type Stored } from '@naru/api';
-import { isPodActive, isPodReady, isPodTerminating } from '../../pod/plan/pod-state.ts';
-import { finishedMs, nextBackoff, type Backoff } from './backoff.ts';
+import { finishedMs, isPodActive, isPodReady, isPodTerminating } from '../../pod/plan/pod-state.ts';
+import { nextBackoff, type Backoff } from './backoff.ts';
 import { indexesOf, indexOf, IndexSet, parseIndexes } from './indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, replacesFailedOnly, TRACKING_FINALIZER } from '../plan.ts';
 import { matchPodFailurePolicy } from './pod-failure-policy.ts';

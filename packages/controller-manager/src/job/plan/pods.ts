@@ -1,7 +1,8 @@
 /** Decides which pods a Job creates and deletes in one sync. */
 import type { Job, Pod, Stored } from '@naru/api';
+import { finishedMs } from '../../pod/plan/pod-state.ts';
 import { rankForDeletion } from '../../replicaset/plan.ts';
-import { backoffLeftMs, finishedMs } from './backoff.ts';
+import { backoffLeftMs } from './backoff.ts';
 import { allFailures, type JobCount, type ObservedJob } from './counting.ts';
 import { indexesOf, indexOf } from './indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, isSuspended, replacesFailedOnly } from '../plan.ts';

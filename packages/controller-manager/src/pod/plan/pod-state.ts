@@ -49,3 +49,14 @@ export function nextAvailableMs(pods: readonly Pod[], minReadySeconds: number, n
   }
   return next;
 }
+
+/** The pod's finish time: from its container statuses, else from when it became unready, else from its deletion. */
+export function finishedMs({ metadata, status }: Pod): number {
+  const ends = (status?.containerStatuses ?? []).map(({ state }) => parseTime(state?.terminated?.finishedAt));
+  if (ends.length > 0 && ends.every((ms) => !Number.isNaN(ms))) return Math.max(...ends);
+  const ready = findCondition(status?.conditions, 'Ready');
+  const notReadyMs = ready?.status === 'False' ? parseTime(ready.lastTransitionTime) : Number.NaN;
+  if (!Number.isNaN(notReadyMs)) return notReadyMs;
+  const deletionMs = parseTime(metadata.deletionTimestamp) - (metadata.deletionGracePeriodSeconds ?? 0) * 1000;
+  return Number.isNaN(deletionMs) ? parseTime(metadata.creationTimestamp) || 0 : deletionMs;
+}

@@ -1,0 +1,70 @@
+import { formatTime, nodes, pods } from '@naru/api';
+import t from '@naru/testkit/tap';
+import { PodGcController } from '../src/pod-gc/pod-gc-controller.ts';
+import { Running } from './running.ts';
+
+const PERIOD_MS = 20_000;
+
+/** Runs the pod garbage collector against a server that answers `/metrics` with `answer`. */
+async function start(answer: () => readonly [code: number, text: string]): Promise<Running> {
+  const running = await Running.start((context) => [new PodGcController(context)]);
+  running.server.reactor = ({ path }, response) => {
+    if (path !== '/metrics') return false;
+    const [code, text] = answer();
+    response.writeHead(code, { 'content-type': 'text/plain' }).end(text);
+    return true;
+  };
+  await running.client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'a' } });
+  return running;
+}
+
+async function addPod(running: Running, name: string, phase: string, finalizers: string[] = []): Promise<void> {
+  const pod = await running.client.create(pods, {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name, namespace: 'default', finalizers },
+    spec: { nodeName: 'a', containers: [] },
+  });
+  const lastTransitionTime = formatTime(running.clock.now());
+  await running.report(pod, { phase, conditions: [{ type: 'Ready', status: 'False', lastTransitionTime }] });
+}
+
+const namesOf = async (running: Running): Promise<readonly string[]> =>
+  (await running.pods()).map(({ metadata }) => metadata.name + (metadata.deletionTimestamp ? ' (terminating)' : ''));
+
+await t.test('pod GC deletes terminated pods while the cluster is above its memory budget', async (t) => {
+  let usedBytes = 1000;
+  await using running = await start(() => [
+    200,
+    `naru_object_quota_bytes{storage="memory"} 1000\nnaru_object_quota_used_bytes{storage="memory"} ${usedBytes}\n`,
+  ]);
+  await addPod(running, 'done', 'Succeeded');
+  await addPod(running, 'evicted', 'Failed');
+  await addPod(running, 'job', 'Succeeded', ['batch.kubernetes.io/job-tracking']);
+  await addPod(running, 'runs', 'Running');
+  await running.clock.advance(2 * PERIOD_MS - 5000);
+  t.strictSame(await namesOf(running), ['done', 'evicted', 'job', 'runs']);
+  usedBytes++;
+  await addPod(running, 'recent', 'Failed');
+  await running.clock.advance(5000);
+  t.strictSame(await namesOf(running), ['job (terminating)', 'recent', 'runs']);
+  await running.clock.advance(PERIOD_MS);
+  t.strictSame(await namesOf(running), ['job (terminating)', 'runs']);
+});
+
+for (const [server, answer] of [
+  ['has no budget', [200, 'apiserver_current_inflight_requests 1\n']],
+  ['refuses to serve its metrics', [403, 'forbidden']],
+] as const)
+  await t.test(`pod GC keeps terminated pods, and rarely asks again, if the API server ${server}`, async (t) => {
+    let requests = 0;
+    await using running = await start(() => {
+      requests++;
+      return answer;
+    });
+    await running.clock.advance(PERIOD_MS);
+    t.equal(requests, 0, 'there is no terminated pod');
+    await addPod(running, 'done', 'Succeeded');
+    for (let i = 0; i < 35; i++) await running.clock.advance(PERIOD_MS);
+    t.strictSame([await namesOf(running), requests], [['done'], 2]);
+  });
