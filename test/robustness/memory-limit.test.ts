@@ -114,7 +114,7 @@ for (const [shape, limitMib, flags] of [
   });
 }
 
-if (only.test('no quota'))
+if (only.test('no budget'))
   await t.test('up warns of a limit that is too low, and status reports an OOM kill', { skip }, async (t) => {
     await using cgroup = new MemoryCgroup(320);
     await using cluster = await ProcessCluster.create();

@@ -28,8 +28,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   /** Encryption at rest (`--encryption-provider-config`). */
   readonly encryption: Encryption | undefined;
   readonly compactionIntervalMs: number;
-  /** Limits the total size of the stored objects. Default: no quota. */
-  readonly objectQuotaBytes?: number | undefined;
+  /** Limits the total size of the stored objects. Default: no budget. */
+  readonly memoryBudgetBytes?: number | undefined;
   /** Default: all objects stay in memory. */
   readonly largeObjects?: LargeObjectOptions | undefined;
   readonly eventTtlMs: number;

@@ -83,7 +83,7 @@ export const apiserverFlags = {
     default: 0,
     min: 0,
     description:
-      'Refuse new and growing objects when all objects together count this many bytes, and limit their history in proportion; 0 disables both. `naru up` derives it from the memory limit.',
+      'The memory budget: refuse new and growing objects when all objects together count this many bytes, and limit their history in proportion; 0 disables both. `naru up` derives it from the memory limit.',
   },
   'large-object-dir': {
     type: 'string',
@@ -94,7 +94,7 @@ export const apiserverFlags = {
     type: 'integer',
     default: 0,
     min: 0,
-    description: 'How many bytes of the objects in --large-object-dir do not count against --object-quota-bytes.',
+    description: 'How many bytes of the objects in --large-object-dir do not count against the memory budget.',
   },
   'encryption-provider-config': {
     type: 'string',
@@ -428,7 +428,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     etcdPrefix,
     encryption,
     compactionIntervalMs: flags['etcd-compaction-interval'],
-    objectQuotaBytes: flags['object-quota-bytes'] || undefined,
+    memoryBudgetBytes: flags['object-quota-bytes'] || undefined,
     largeObjects: await largeObjectsOf(flags),
     eventTtlMs: flags['event-ttl'],
     bindAddresses: flags['bind-address'],
@@ -635,11 +635,11 @@ async function readConfiguration<T>(
 }
 
 async function largeObjectsOf(flags: ApiserverFlags): Promise<ApiserverConfig['largeObjects']> {
-  const { 'large-object-dir': dir = '', 'large-object-quota-bytes': quotaBytes } = flags;
-  if (dir === '' && quotaBytes > 0) throw new UsageError('--large-object-quota-bytes needs --large-object-dir');
+  const { 'large-object-dir': dir = '', 'large-object-quota-bytes': bytesMax } = flags;
+  if (dir === '' && bytesMax > 0) throw new UsageError('--large-object-quota-bytes needs --large-object-dir');
   if (dir === '') return undefined;
   await readFiles('large-object-dir', async () => await access(`${dir}/`, constants.W_OK));
-  return { dir, quotaBytes };
+  return { dir, bytesMax };
 }
 
 async function readOptional(flag: string, path: string | undefined): Promise<string | undefined> {

@@ -210,7 +210,7 @@ export class KubeApiserver implements Component {
       random,
       uuid,
       eventTtlMs: config.eventTtlMs,
-      objectQuotaBytes: config.objectQuotaBytes,
+      memoryBudgetBytes: config.memoryBudgetBytes,
       largeObjects: config.largeObjects,
       mayCompact: config.compactionIntervalMs > 0,
       enabledGates: config.enabledGates ?? defaultEnabledGates,
@@ -220,7 +220,7 @@ export class KubeApiserver implements Component {
       admission,
       observers: [authorizer, ...this.#observers()],
     });
-    if (this.#stack.quota !== undefined) this.#metrics.reportQuota(this.#stack.quota);
+    if (this.#stack.budget !== undefined) this.#metrics.reportMemoryBudget(this.#stack.budget);
     const identity = createIdentity(options, authorizer, this.#stack.caches);
     const statuses = createComponentStatuses({
       etcdServers: () => this.#client.endpoints,

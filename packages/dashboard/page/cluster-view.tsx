@@ -256,9 +256,9 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }): JSX.Ele
           {memoryUse !== undefined && (
             <Gauge
               label={t.memoryBudget}
-              share={memoryUse.usedBytes / memoryUse.quotaBytes}
+              share={memoryUse.usedBytes / memoryUse.budgetBytes}
               suffix=""
-              amount={`${formatBytes(memoryUse.usedBytes)} / ${formatBytes(memoryUse.quotaBytes)}`}
+              amount={`${formatBytes(memoryUse.usedBytes)} / ${formatBytes(memoryUse.budgetBytes)}`}
             />
           )}
         </section>

@@ -92,7 +92,7 @@ export interface ControlPlaneView {
 /** How much of the memory budget the cluster's objects use. */
 export interface MemoryUse {
   readonly usedBytes: number;
-  readonly quotaBytes: number;
+  readonly budgetBytes: number;
   readonly state: 'ok' | 'nearlyFull' | 'full';
 }
 

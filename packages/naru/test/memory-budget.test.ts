@@ -8,7 +8,7 @@ import { diskBackedDir, memoryLimitBytes, OomKills } from '../src/base/machine-m
 import { nodeFlagsOf } from '../src/process/component-command.ts';
 import { ManagedProcess } from '../src/process/managed-process.ts';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
-import { budgetArgs, describeMemoryShortage, objectQuotaBytes } from '../src/spec/memory-budget.ts';
+import { budgetArgs, describeMemoryShortage, memoryBudgetBytes } from '../src/spec/memory-budget.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';
 import { describeOomKills, explain } from '../src/supervisor/diagnosis.ts';
@@ -36,7 +36,7 @@ await t.test('the memory limit is the lowest of the machine, the cgroup and its 
 await t.test('the budget follows the limit and the number of copies, and explicit flags win', async (t) => {
   const flags = (limitMib: number, options: Partial<ClusterOptions> = {}): readonly string[] => {
     const processes = processesOf(options);
-    return inMib(processes.flatMap((spec) => budgetArgs(spec, objectQuotaBytes(processes, limitMib * MIB))));
+    return inMib(processes.flatMap((spec) => budgetArgs(spec, memoryBudgetBytes(processes, limitMib * MIB))));
   };
   t.strictSame(flags(512, compact), ['--object-quota-bytes 33']);
   t.strictSame(flags(1024), ['--log-cache-bytes 1', '--object-quota-bytes 15']);
@@ -61,9 +61,9 @@ await t.test('only a store member with scarce memory is optimized for size', asy
   t.strictSame([isSmall('kv-raft', 1024), isSmall('kv-raft', 2048), isSmall('apiserver', 1024)], [true, false, false]);
 });
 
-await t.test('API servers keep large objects on disk if the quota is small', async (t) => {
-  const flags = (quotaMib: number, ...args: string[]): readonly string[] =>
-    inMib(budgetArgs({ role: 'apiserver', args }, quotaMib * MIB, '/data'));
+await t.test('API servers keep large objects on disk if the budget is small', async (t) => {
+  const flags = (budgetMib: number, ...args: string[]): readonly string[] =>
+    inMib(budgetArgs({ role: 'apiserver', args }, budgetMib * MIB, '/data'));
   t.strictSame(flags(20), ['--object-quota-bytes 20', '--large-object-dir=/data', '--large-object-quota-bytes 300']);
   t.strictSame(flags(320), ['--object-quota-bytes 320']);
   t.strictSame(flags(20, '--large-object-dir='), ['--object-quota-bytes 20']);

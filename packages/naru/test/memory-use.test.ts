@@ -1,10 +1,10 @@
 import t from '@naru/testkit/tap';
 import { describeMemoryUse, memoryUseOf } from '../src/supervisor/memory-use.ts';
 
-/** Each argument is the usage and the quota, in MiB. */
+/** Each argument is the usage and the budget, in MiB. */
 function lineOf(memory: readonly [number, number], disk: readonly [number, number] = [0, 0]): string | undefined {
-  const metrics = Object.entries({ memory, disk }).flatMap(([storage, [used, quota]]) => [
-    `naru_object_quota_bytes{storage="${storage}"} ${quota * 2 ** 20}`,
+  const metrics = Object.entries({ memory, disk }).flatMap(([storage, [used, budget]]) => [
+    `naru_object_quota_bytes{storage="${storage}"} ${budget * 2 ** 20}`,
     `naru_object_quota_used_bytes{storage="${storage}"} ${used * 2 ** 20}`,
   ]);
   const use = memoryUseOf(metrics.join('\n'));

@@ -2,22 +2,22 @@ import type { Logger } from '@naru/component';
 import type { WatchEvent } from '@naru/etcd';
 import type { WatchCache } from './watch-cache.ts';
 
-/** The size of the history, as a share of the object quota. */
-const QUOTA_SHARE = 1 / 8;
+/** The size of the history, as a share of the memory budget. */
+const BUDGET_SHARE = 1 / 8;
 /** Enough for a few of the largest objects. */
 const BYTES_MIN = 4 << 20;
 /** The memory that a version takes in the store, in addition to its value. */
 const VERSION_OVERHEAD_BYTES = 512;
 
 interface HistoryLimitOptions {
-  readonly objectQuotaBytes: number;
+  readonly memoryBudgetBytes: number;
   /** Compacts the store. Undefined if compaction is disabled. */
   readonly compact: ((revision: number) => Promise<void>) | undefined;
   readonly logger: Logger;
 }
 
 /**
- * Bounds the old versions of objects in the watch caches and in the store. The object quota counts only current versions, and minutes
+ * Bounds the old versions of objects in the watch caches and in the store. The memory budget counts only current versions, and minutes
  * of updates can be far larger.
  */
 export class HistoryLimit {
@@ -29,7 +29,7 @@ export class HistoryLimit {
 
   constructor(options: HistoryLimitOptions) {
     this.#options = options;
-    this.#bytesMax = Math.max(BYTES_MIN, options.objectQuotaBytes * QUOTA_SHARE);
+    this.#bytesMax = Math.max(BYTES_MIN, options.memoryBudgetBytes * BUDGET_SHARE);
   }
 
   /** Called after the caches have applied `events`. */

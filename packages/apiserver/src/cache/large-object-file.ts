@@ -8,7 +8,7 @@ import type { CachedObject } from './cached-object.ts';
 
 /** The unit in which the file's space is reused. A smaller object stays in memory. */
 const BLOCK_BYTES = 16 * 1024;
-/** An object with more metadata stays in memory and within the object quota, because controllers list all metadata at once. */
+/** An object with more metadata stays in memory and within the memory budget, because controllers list all metadata at once. */
 const METADATA_SHARE_MAX = 1 / 16;
 /** The file does not grow into the last of the disk, which the store's log may need. */
 const FREE_BYTES_MIN = 16 << 20;

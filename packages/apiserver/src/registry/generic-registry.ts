@@ -44,7 +44,7 @@ import {
 } from './object-meta.ts';
 import { tracksGeneration } from './generations.ts';
 import { builtInVersions, type KindVersions } from './kind-versions.ts';
-import type { ObjectQuota } from './object-quota.ts';
+import type { MemoryBudget } from './memory-budget.ts';
 import { withoutOldErrors } from './old-errors.ts';
 import type { RequestContext } from '../request/request-context.ts';
 import { keepAllButStatus, resetFieldsOf } from './strategies/reset-fields.ts';
@@ -124,7 +124,7 @@ export interface GenericRegistryOptions {
   readonly cache: WatchCache;
   readonly store: ObjectStore;
   readonly admission: AdmissionChain;
-  readonly quota?: ObjectQuota | undefined;
+  readonly budget?: MemoryBudget | undefined;
   /** Feature gates that are off by default, and were turned on. */
   readonly enabledGates?: readonly string[] | undefined;
   readonly random: () => number;
@@ -309,19 +309,22 @@ export class GenericRegistry {
     write: (bytes: Buffer) => Promise<WriteResult>,
   ): Promise<{ readonly result: WriteResult; readonly value: Buffer }> {
     const { key, object, toStore, transition, removed, oldBytes } = pending;
-    const { quota } = this.#options;
+    const { budget } = this.#options;
     const { ownWrites } = this.cache;
     const value = encodeObject(toStore);
-    const quotaWrite = {
-      resource: this.resource,
-      metadata: toStore.metadata,
-      user: context.user.name,
-      bytes: value.length,
-      oldBytes,
-    };
+    // The store refuses a name that is taken. Clients rely on that AlreadyExists, as a kubelet does when it restarts.
+    const mayGrow = oldBytes === undefined ? this.cache.get(key) === undefined : removed === undefined;
     let cost = 0;
     try {
-      if (quota !== undefined && removed === undefined) cost = quota.admit(quotaWrite);
+      if (budget !== undefined && mayGrow)
+        cost = budget.admit({
+          resource: this.resource,
+          subresource: context.fieldManager?.subresource ?? '',
+          metadata: toStore.metadata,
+          user: context.user.name,
+          bytes: value.length,
+          oldBytes,
+        });
     } catch (error) {
       await transition?.rollback();
       throw error;
@@ -333,7 +336,6 @@ export class GenericRegistry {
       result = await write(this.resource.schema === undefined ? toStoredValue(value) : value);
     } catch (error) {
       ownWrites.cancel(key);
-      quota?.cancel(quotaWrite);
       if (!isTooLarge(error)) throw error;
       // As upstream, an object that is too large loses its managedFields, unless it is applied.
       if (toStore.metadata.managedFields !== undefined && context.fieldManager?.applies !== true) {
@@ -346,12 +348,9 @@ export class GenericRegistry {
       await transition?.rollback();
       throw error;
     } finally {
-      quota?.release(cost);
+      budget?.release(cost);
     }
-    if (!result.succeeded) {
-      ownWrites.cancel(key);
-      quota?.cancel(quotaWrite);
-    }
+    if (!result.succeeded) ownWrites.cancel(key);
     await (result.succeeded ? transition?.commit() : transition?.rollback());
     return { result, value };
   }

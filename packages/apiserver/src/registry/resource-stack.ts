@@ -12,7 +12,7 @@ import { ParsedCaches } from './parsed-caches.ts';
 import { GenericRegistry, type GenericRegistryOptions } from './generic-registry.ts';
 import { builtInEquivalents } from './kind-versions.ts';
 import type { ObjectObserver } from '../cache/object-observer.ts';
-import { ObjectQuota } from './object-quota.ts';
+import { MemoryBudget } from './memory-budget.ts';
 import type { StorageHooks } from './storage-hooks.ts';
 import { strategyFor } from './strategies/strategies.ts';
 import type { ResourceRegistration } from './strategy.ts';
@@ -23,10 +23,10 @@ import type { ObjectStore } from '../storage/object-store.ts';
 import { WriteGate } from '../storage/write-gate.ts';
 import { tableFor } from './tables/tables.ts';
 
-/** Where the watch caches keep large Secrets and ConfigMaps, and how many bytes of them are exempt from the object quota. */
+/** Where the watch caches keep large Secrets and ConfigMaps, and how many bytes of them are exempt from the memory budget. */
 export interface LargeObjectOptions {
   readonly dir: string;
-  readonly quotaBytes: number;
+  readonly bytesMax: number;
 }
 
 interface ResourceStackOptions {
@@ -37,10 +37,10 @@ interface ResourceStackOptions {
   readonly random: () => number;
   readonly uuid: () => string;
   readonly eventTtlMs: number;
-  /** Default: no quota. */
-  readonly objectQuotaBytes?: number | undefined;
+  /** Default: no budget. */
+  readonly memoryBudgetBytes?: number | undefined;
   readonly largeObjects?: LargeObjectOptions | undefined;
-  /** Whether the store may be compacted to keep its history in proportion to the object quota. */
+  /** Whether the store may be compacted to keep its history in proportion to the memory budget. */
   readonly mayCompact?: boolean;
   readonly enabledGates?: GenericRegistryOptions['enabledGates'];
   readonly etcdPrefix: string;
@@ -62,7 +62,7 @@ export class ResourceStack {
   readonly feed: StoreFeed;
   readonly caches: ParsedCaches;
   readonly admission: AdmissionChain;
-  readonly quota: ObjectQuota | undefined;
+  readonly budget: MemoryBudget | undefined;
   readonly writes = new WriteGate();
   readonly #registries = new Map<Resource, GenericRegistry>();
   readonly #custom = new Set<GenericRegistry>();
@@ -71,16 +71,13 @@ export class ResourceStack {
 
   constructor(options: ResourceStackOptions) {
     this.#options = options;
-    const { client, clock, logger, random, etcdPrefix, objectQuotaBytes, largeObjects, mayCompact = false } = options;
+    const { client, clock, logger, random, etcdPrefix, memoryBudgetBytes, largeObjects, mayCompact = false } = options;
     this.store = options.store;
     let historyLimit: HistoryLimit | undefined;
-    if (objectQuotaBytes !== undefined) {
-      this.quota = new ObjectQuota(objectQuotaBytes, {
-        diskBytesMax: largeObjects?.quotaBytes,
-        isLoading: () => !this.feed.synced,
-      });
+    if (memoryBudgetBytes !== undefined) {
+      this.budget = new MemoryBudget(memoryBudgetBytes, { diskBytesMax: largeObjects?.bytesMax });
       const compactStore = async (revision: number): Promise<void> => await compact(client, revision);
-      historyLimit = new HistoryLimit({ objectQuotaBytes, compact: mayCompact ? compactStore : undefined, logger });
+      historyLimit = new HistoryLimit({ memoryBudgetBytes, compact: mayCompact ? compactStore : undefined, logger });
     }
     this.feed = new StoreFeed({ client, store: this.store, clock, logger, random, etcdPrefix, historyLimit });
     this.#largeObjects =
@@ -90,7 +87,6 @@ export class ResourceStack {
     const byPrefix = new Map<string, WatchCache>();
     this.caches = new ParsedCaches(byPrefix, { store: this.store, etcdPrefix, clock });
     this.admission = new AdmissionChain(options.admission, this.caches);
-    const observers = this.quota === undefined ? options.observers : [...options.observers, this.quota];
     for (const registration of options.registrations) {
       const { resource, strategy } = registration;
       const prefix = resourcePrefix(resource, etcdPrefix);
@@ -101,7 +97,7 @@ export class ResourceStack {
           selectableFields: strategy.selectableFields ?? {},
           triggerFields: triggerFieldsOf(resource),
           largeObjects: resource === secrets || resource === configMaps ? this.#largeObjects : undefined,
-          onChange: observersOf(resource, observers),
+          onChange: observersOf(resource, options.observers),
         });
         byPrefix.set(prefix, cache);
         this.feed.add(cache);
@@ -115,7 +111,7 @@ export class ResourceStack {
         this.newRegistry(registration, cache, { withLease, equivalents: builtInEquivalents(resource) }),
       );
     }
-    this.quota?.count(this.registries());
+    this.budget?.count(this.registries());
   }
 
   registryOf(resource: Resource): GenericRegistry | undefined {
@@ -140,7 +136,7 @@ export class ResourceStack {
       cache,
       store: this.store,
       admission: this.admission,
-      quota: this.quota,
+      budget: this.budget,
       enabledGates,
       random,
       uuid,
@@ -152,7 +148,7 @@ export class ResourceStack {
   replaceCustom(before: readonly GenericRegistry[], now: readonly GenericRegistry[]): void {
     for (const registry of before) this.#custom.delete(registry);
     for (const registry of now) this.#custom.add(registry);
-    this.quota?.count(this.registries());
+    this.budget?.count(this.registries());
   }
 
   /** Keeps the watch caches up to date until the signal aborts. */

@@ -43,7 +43,8 @@ export interface RequestContext {
 }
 
 /** The user of the API server's own requests. */
-const loopbackUser: UserInfo = { name: 'system:apiserver', groups: ['system:masters', 'system:authenticated'] };
+export const LOOPBACK_USER = 'system:apiserver';
+const loopbackUser: UserInfo = { name: LOOPBACK_USER, groups: ['system:masters', 'system:authenticated'] };
 
 /** The context of the API server's own requests. `subresource` is '' for the main resource. */
 export function loopbackContext(namespace: string, nowMs: number, subresource = ''): RequestContext {

@@ -1,6 +1,6 @@
 import { collectProcessMetrics, RestClientMetrics } from '@naru/component';
 import { Counter, Gauge, Registry } from 'prom-client';
-import type { ObjectQuota } from '../registry/object-quota.ts';
+import type { MemoryBudget } from '../registry/memory-budget.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 import { CertificateMetrics } from './certificate-metrics.ts';
 import { RequestMetrics } from './request-metrics.ts';
@@ -56,10 +56,14 @@ export class ServerMetrics {
     };
   }
 
-  reportQuota(quota: ObjectQuota): void {
+  reportMemoryBudget(budget: MemoryBudget): void {
     const gauges = [
-      ['naru_object_quota_bytes', 'bytesMax', 'The size that all objects together may have, in memory and on disk.'],
-      ['naru_object_quota_used_bytes', 'usedBytes', 'The part of naru_object_quota_bytes that the objects use.'],
+      [
+        'naru_object_quota_bytes',
+        'bytesMax',
+        'The memory budget: the size that all objects together may have, in memory and on disk.',
+      ],
+      ['naru_object_quota_used_bytes', 'usedBytes', 'The part of the memory budget that the objects use.'],
     ] as const;
     for (const [name, field, help] of gauges)
       this.registry.registerMetric(
@@ -69,7 +73,7 @@ export class ServerMetrics {
           labelNames: ['storage'],
           registers: [],
           collect(): void {
-            for (const [storage, usage] of Object.entries(quota.usage())) this.set({ storage }, usage[field]);
+            for (const [storage, usage] of Object.entries(budget.usage())) this.set({ storage }, usage[field]);
           },
         }),
       );

@@ -27,42 +27,45 @@ function openFile(): string {
   return paths.find((path) => existsSync(path) && readlinkSync(path).includes('/large-objects-')) ?? '';
 }
 
-await t.test('Secrets on disk have their own quota, are served unchanged, and are reloaded after damage', async (t) => {
-  const dir = t.testdir();
-  await using store = await startVirtualStore();
-  const options = { objectQuotaBytes: 2 * MIB, largeObjects: { dir, quotaBytes: 2.5 * MIB } };
-  {
-    await using api = await ApiFixture.start(store, options);
-    for (const name of 'abcd') {
-      t.equal((await api.request('POST', PATH, { body: secret(name, { labels: { app: name } }) })).status, 201);
-      await api.server.caughtUp();
+await t.test(
+  'Secrets on disk have their own allowance, are served unchanged, and are reloaded after damage',
+  async (t) => {
+    const dir = t.testdir();
+    await using store = await startVirtualStore();
+    const options = { memoryBudgetBytes: 2 * MIB, largeObjects: { dir, bytesMax: 2.5 * MIB } };
+    {
+      await using api = await ApiFixture.start(store, options);
+      for (const name of 'abcd') {
+        t.equal((await api.request('POST', PATH, { body: secret(name, { labels: { app: name } }) })).status, 201);
+        await api.server.caughtUp();
+      }
+      t.match((await api.request('POST', PATH, { body: secret('e') })).body.message, /full: .*, and 2\.5 MiB on disk/u);
     }
-    t.match((await api.request('POST', PATH, { body: secret('e') })).body.message, /full: .*, and 2\.5 MiB on disk/u);
-  }
-  t.equal(openFile(), '', 'a stop closes the file');
-  await using api = await ApiFixture.start(store, options);
-  t.match(
-    (await api.request('GET', PATH)).body.items,
-    ['a', 'b', 'c', 'd'].map((name) => secret(name)),
-  );
-  t.strictSame(readdirSync(dir), []);
-  t.notOk(readFileSync(openFile()).includes('a'.repeat(16)), 'the file is encrypted');
+    t.equal(openFile(), '', 'a stop closes the file');
+    await using api = await ApiFixture.start(store, options);
+    t.match(
+      (await api.request('GET', PATH)).body.items,
+      ['a', 'b', 'c', 'd'].map((name) => secret(name)),
+    );
+    t.strictSame(readdirSync(dir), []);
+    t.notOk(readFileSync(openFile()).includes('a'.repeat(16)), 'the file is encrypted');
 
-  const watch = api.watch(`${PATH}?watch=1&labelSelector=app%3Da`);
-  t.match((await watch.next()).value, { type: 'ADDED', object: secret('a') });
-  await api.request('PUT', `${PATH}/a`, { body: { ...secret('a'), data: dataOf('z') } });
-  t.match((await watch.next()).value, { type: 'DELETED', object: secret('a') }, 'with the last state that matched');
-  await api.request('DELETE', `${PATH}/d`);
-  await api.server.caughtUp();
-  t.equal((await api.request('POST', PATH, { body: secret('e') })).status, 201);
+    const watch = api.watch(`${PATH}?watch=1&labelSelector=app%3Da`);
+    t.match((await watch.next()).value, { type: 'ADDED', object: secret('a') });
+    await api.request('PUT', `${PATH}/a`, { body: { ...secret('a'), data: dataOf('z') } });
+    t.match((await watch.next()).value, { type: 'DELETED', object: secret('a') }, 'with the last state that matched');
+    await api.request('DELETE', `${PATH}/d`);
+    await api.server.caughtUp();
+    t.equal((await api.request('POST', PATH, { body: secret('e') })).status, 201);
 
-  await api.server.caughtUp();
-  writeFileSync(openFile(), Buffer.alloc(statSync(openFile()).size));
-  t.equal((await api.request('GET', `${PATH}/b`)).status, 500);
-  t.match((await watch.next()).value, { type: 'ERROR', object: { code: 410 } });
-  await store.clock.advance(1000);
-  t.match((await api.request('GET', `${PATH}/b`)).body, secret('b'));
-});
+    await api.server.caughtUp();
+    writeFileSync(openFile(), Buffer.alloc(statSync(openFile()).size));
+    t.equal((await api.request('GET', `${PATH}/b`)).status, 500);
+    t.match((await watch.next()).value, { type: 'ERROR', object: { code: 410 } });
+    await store.clock.advance(1000);
+    t.match((await api.request('GET', `${PATH}/b`)).body, secret('b'));
+  },
+);
 
 await t.test('objects on disk take no memory, and their space is reused once they are unreachable', async (t) => {
   using file = newFile(t.testdir());

@@ -15,7 +15,7 @@ import { findPodProcesses } from '../process/pod-processes.ts';
 import { findLeftovers, killLeftovers } from '../process/process-table.ts';
 import type { MachineSpec } from '../spec/cluster-spec.ts';
 import { files, optionsFiles } from '../spec/data-dir-layout.ts';
-import { budgetArgs, objectQuotaBytes } from '../spec/memory-budget.ts';
+import { budgetArgs, memoryBudgetBytes } from '../spec/memory-budget.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { kindOf } from '../state/saved-options.ts';
 import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
@@ -64,7 +64,7 @@ async function newSupervisor(
     dataDir,
     processes,
     extraConfig: options.extraConfig,
-    startArgs: (spec) => budgetArgs(spec, objectQuotaBytes(processes, memoryLimitBytes()), diskBackedDir(dataDir)),
+    startArgs: (spec) => budgetArgs(spec, memoryBudgetBytes(processes, memoryLimitBytes()), diskBackedDir(dataDir)),
     print,
   });
   followStopLimits(context, (graceMs) => supervisor.shortenStop(graceMs));

@@ -11,11 +11,11 @@ const OTHER_MIB = 30;
 const roleMib: Partial<Record<Role, number>> = { kv: 80, apiserver: 120, 'controller-manager': 60 };
 /** Memory for each byte of a copy of the objects. The rest is history and uncollected garbage. */
 const BYTES_PER_BYTE = 2;
-/** The quota of a cluster that does not fit. It may still run, for example with swap. */
-const QUOTA_BYTES_MIN = 8 * MIB;
-/** If the quota is below this, the API servers keep large Secrets and ConfigMaps on disk, which makes up the difference. */
+/** The budget of a cluster that does not fit. It may still run, for example with swap. */
+const BUDGET_BYTES_MIN = 8 * MIB;
+/** If the budget is below this, the API servers keep large Secrets and ConfigMaps on disk, which makes up the difference. */
 const CAPACITY_BYTES_MIN = 320 * MIB;
-/** The share of the quota that a store member caches of its log, and the member's default. */
+/** The share of the budget that a store member caches of its log, and the member's default. */
 const LOG_CACHE_SHARE = 1 / 8;
 const LOG_CACHE_BYTES_MAX = 4 * MIB;
 
@@ -31,22 +31,22 @@ function bytesPerObjectByte(processes: readonly Process[]): number {
 }
 
 /** The size of the objects that these processes can hold within a limit. Infinity if the user has set the store's quota. */
-export function objectQuotaBytes(processes: readonly Process[], limitBytes: number): number {
+export function memoryBudgetBytes(processes: readonly Process[], limitBytes: number): number {
   if (processes.some(({ args }) => Number(flagValue(args, 'quota-backend-bytes')) > 0)) return Infinity;
-  return Math.max(QUOTA_BYTES_MIN, Math.floor((limitBytes - baseBytes(processes)) / bytesPerObjectByte(processes)));
+  return Math.max(BUDGET_BYTES_MIN, Math.floor((limitBytes - baseBytes(processes)) / bytesPerObjectByte(processes)));
 }
 
 /** The flags that keep a process within the budget, unless it has them already. `diskDir` is a directory for temporary files. */
-export function budgetArgs({ role, args }: Process, quotaBytes: number, diskDir?: string): readonly string[] {
+export function budgetArgs({ role, args }: Process, budgetBytes: number, diskDir?: string): readonly string[] {
   const unlessSet = (name: string, value: number | string): readonly string[] =>
     flagValue(args, name) === undefined ? toArgs({ [name]: String(value) }) : [];
-  if (role === 'apiserver' && quotaBytes < Infinity) {
-    const quota = unlessSet('object-quota-bytes', quotaBytes);
-    const diskBytes = CAPACITY_BYTES_MIN - quotaBytes;
-    if (diskDir === undefined || diskBytes <= 0 || flagValue(args, 'large-object-dir') === '') return quota;
-    return [...quota, ...unlessSet('large-object-dir', diskDir), ...unlessSet('large-object-quota-bytes', diskBytes)];
+  if (role === 'apiserver' && budgetBytes < Infinity) {
+    const budget = unlessSet('object-quota-bytes', budgetBytes);
+    const diskBytes = CAPACITY_BYTES_MIN - budgetBytes;
+    if (diskDir === undefined || diskBytes <= 0 || flagValue(args, 'large-object-dir') === '') return budget;
+    return [...budget, ...unlessSet('large-object-dir', diskDir), ...unlessSet('large-object-quota-bytes', diskBytes)];
   }
-  const logBytes = Math.floor(quotaBytes * LOG_CACHE_SHARE);
+  const logBytes = Math.floor(budgetBytes * LOG_CACHE_SHARE);
   return role === 'kv' && logBytes < LOG_CACHE_BYTES_MAX ? unlessSet('log-cache-bytes', logBytes) : [];
 }
 
@@ -59,7 +59,7 @@ export function memoryAdvice(processes: readonly { readonly role: string; readon
 
 /** A warning if the processes do not fit in the limit. */
 export function describeMemoryShortage(processes: readonly Process[], limitBytes: number): string | undefined {
-  const needed = baseBytes(processes) + QUOTA_BYTES_MIN * bytesPerObjectByte(processes);
+  const needed = baseBytes(processes) + BUDGET_BYTES_MIN * bytesPerObjectByte(processes);
   if (needed <= limitBytes) return undefined;
   return `warning: this cluster needs about ${needed / MIB} MiB of memory under load, but its machine or cgroup has ${Math.floor(limitBytes / MIB)} MiB. ${memoryAdvice(processes)}`;
 }

@@ -11,7 +11,7 @@ import type { CommandContext } from '../../base/terminal.ts';
 import { componentCommand, componentEnvironment, type ComponentCommand } from '../../process/component-command.ts';
 import { NodeCleanup } from '../../process/node-cleanup.ts';
 import { KV_METRICS_PORT } from '../../spec/compose-cluster.ts';
-import { budgetArgs, objectQuotaBytes } from '../../spec/memory-budget.ts';
+import { budgetArgs, memoryBudgetBytes } from '../../spec/memory-budget.ts';
 import { overrideFlags, type ProcessSpec } from '../../spec/process-spec.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { prepareMember } from '../../store/member-launch.ts';
@@ -52,8 +52,8 @@ export function memoryFlags(
 ): readonly string[] {
   // The Compose files run two replicas of the API server.
   const all = [...processes, ...processes.filter(({ role }) => role === 'apiserver')];
-  const quotaBytes = Math.min(objectQuotaBytes(all, hostBytes), objectQuotaBytes([spec], containerBytes));
-  return budgetArgs(spec, quotaBytes, diskDir);
+  const budgetBytes = Math.min(memoryBudgetBytes(all, hostBytes), memoryBudgetBytes([spec], containerBytes));
+  return budgetArgs(spec, budgetBytes, diskDir);
 }
 
 /** Waits until a store member may start. @returns its arguments, or undefined if the signal aborted first */
