@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Duplex } from 'node:stream';
-import { configMaps, endpointSlices, isForbidden, leases, pods } from '@naru/api';
+import { configMaps, endpointSlices, isForbidden, leases, pods, volumeAttachments } from '@naru/api';
 import type { Connect } from '@naru/component';
 import t from '@naru/testkit/tap';
 import type { ApiserverStartOptions } from '../src/index.ts';
@@ -122,7 +122,7 @@ await t.test('each class of write has a fixed limit', async (t) => {
   const terminating = { deletionTimestamp: '2026-01-01T00:00:00Z' };
   const growth = {
     create: {},
-    createByController: { user: controller, resource: pods },
+    createByController: { user: controller, resource: pods, metadata: { namespace: 'default' } },
     createInKubeSystem: { metadata: { namespace: 'kube-system' } },
     createWithOtherOwner: { metadata: { ownerReferences: [{ ...owner, controller: false }] } },
     largeUpdate: { ...update, bytes: 9000, metadata: { ownerReferences: [owner] } },
@@ -133,6 +133,7 @@ await t.test('each class of write has a fixed limit', async (t) => {
   };
   const margin = {
     smallUpdate: update,
+    volumeAttachment: { user: controller, resource: volumeAttachments, metadata: { name: 'a' } },
     ownedPod: { resource: pods, bytes: 9000, metadata: { ownerReferences: [owner] } },
     ownedPodByController: { user: controller, resource: pods, metadata: { ownerReferences: [owner] } },
   };

@@ -34,7 +34,9 @@ export function classOf({ resource, subresource, metadata, user, bytes, oldBytes
     // An API server cannot start without its bootstrap objects.
     if (user === LOOPBACK_USER) return 'exempt';
     if (isLease(resource) && isSmall) return isControlPlane(user) ? 'exempt' : 'newLease';
-    return controllerOf({ metadata }) === undefined ? 'growth' : 'margin';
+    // A drain needs VolumeAttachments, and a kubelet renews its certificate with a request. Neither has an owner.
+    const isInfrastructure = metadata.namespace === undefined && isControlPlane(user);
+    return isInfrastructure || controllerOf({ metadata }) !== undefined ? 'margin' : 'growth';
   }
   // The control plane reports status in more than the subresource: also in bindings, taints and EndpointSlices.
   if (isControlPlane(user)) return 'exempt';
