@@ -245,7 +245,8 @@ export const plants: readonly Plant[] = [
     file: 'wal/replay.ts',
     find: 'if (replay.lastRecord !== undefined) await',
     replace: 'if (replay.sequence < 0) await',
-    budget: 100,
+    budget: 40,
+    faults: ['disk-fault', 'power-loss'],
   },
   {
     // As the releases did: an empty member bootstraps unless the first peer that answers knows its name.
