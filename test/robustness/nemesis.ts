@@ -3,7 +3,7 @@ import { open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, type SeededRandom, type StoreMember } from '@naru/testkit';
-import { recordAt } from '../../packages/kv-raft/src/wal/record.ts';
+import { readItems, visitRecords } from '../../packages/kv-raft/src/wal/record.ts';
 import type { Cluster } from './cluster.ts';
 import type { Direction } from './network.ts';
 import type { Traffic } from './traffic.ts';
@@ -80,7 +80,7 @@ function startDamaged(cluster: Cluster, member: StoreMember): void {
   cluster.expectExit(member);
 }
 
-/** Flips a bit in the middle of a member's log. It must refuse to start, and is replaced. */
+/** Flips a bit in a log record that a member's restart needs. It must refuse to start, and is replaced. */
 async function corruptLog(context: NemesisContext): Promise<void> {
   const { cluster, random } = context;
   await cluster.leader();
@@ -95,12 +95,16 @@ async function corruptLog(context: NemesisContext): Promise<void> {
     (await readdir(directory)).toSorted().findLast((name) => name.endsWith('.wal')) ?? '',
   );
   const bytes = await readFile(segment);
-  const firstEnd = recordAt(bytes, 0)?.end ?? 0;
-  const secondEnd = recordAt(bytes, firstEnd)?.end ?? bytes.length;
-  // The second record, unless it is the last one, where damage is treated as a torn write.
-  const offset = recordAt(bytes, secondEnd) === undefined ? 0 : random.integer(firstEnd, secondEnd - 1);
+  const records: { readonly start: number; readonly end: number; readonly hasSnapshot: boolean }[] = [];
+  visitRecords(bytes, 0, ({ end, payload }, start) => {
+    records.push({ start, end, hasSnapshot: readItems(payload).some((item) => 'mark' in item) });
+  });
+  // Damage to the last record is treated as a torn write, and damage before the record of a snapshot may be harmless.
+  while (records.at(-1)?.hasSnapshot === true) records.pop();
+  const { start, end } = records.at(-2) ?? { start: 0, end: 1 };
+  const offset = random.integer(start, end - 1);
   bytes.writeUInt8(bytes.readUInt8(offset) ^ 1, offset);
-  await writeFile(segment, bytes);
+  await writeFile(segment, bytes.subarray(0, records.at(-1)?.end));
   startDamaged(cluster, member);
   await awaitEnd(context, member, /is corrupt at offset/u);
   await cluster.replace(member);
