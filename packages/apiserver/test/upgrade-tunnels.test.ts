@@ -6,23 +6,28 @@ import { mock } from 'node:test';
 import { DynamicTls } from '@naru/component';
 import { fastify } from 'fastify';
 import t, { type Test } from '@naru/testkit/tap';
-import { acceptUpgrades, UpgradeTunnels } from '../src/server/proxy/upgrade-tunnels.ts';
+import { acceptUpgrades, UpgradeTunnels, type TunnelOptions } from '../src/server/proxy/upgrade-tunnels.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
 const headers = { connection: 'Upgrade', upgrade: 'SPDY/3.1' };
 
 /** Asks for an upgrade through a tunnel to `backend`. @returns the status code, once there is one */
-async function upgrade(t: Test, scheme: string, backend: Server): Promise<{ readonly status: Promise<unknown> }> {
+async function upgrade(
+  t: Test,
+  scheme: string,
+  backend: Server,
+  options?: TunnelOptions,
+): Promise<{ readonly status: Promise<unknown> }> {
   await once(backend.listen(0, '127.0.0.1'), 'listening');
   const url = `${scheme}://127.0.0.1:${(backend.address() as AddressInfo).port}/`;
   const tunnels = new UpgradeTunnels({ tls: new DynamicTls({}), connectTimeoutMs: CONNECT_TIMEOUT_MS });
   const api = fastify();
   acceptUpgrades(api);
   api.get('/exec', async ({ raw }, reply) => {
-    await tunnels.join(url, raw, reply.hijack().raw).catch(() => reply.raw.writeHead(500).end());
+    await tunnels.join(url, raw, reply.hijack().raw, options).catch(() => reply.raw.writeHead(500).end());
   });
   const address = await api.listen({ host: '127.0.0.1', port: 0 });
-  mock.timers.enable({ apis: ['setTimeout'] });
+  mock.timers.enable({ apis: ['setTimeout', 'Date'] });
   t.teardown(async () => {
     mock.timers.reset();
     tunnels.close();
@@ -51,4 +56,14 @@ await t.test('the connect timeout limits the TLS handshake', async (t) => {
   mock.timers.tick(CONNECT_TIMEOUT_MS);
   t.equal(await status, 500);
   socket.destroy();
+});
+
+await t.test('a failed connection leaves no timer that would delay the exit of the process', async (t) => {
+  const { status } = await upgrade(t, 'https', createServer(), {
+    headers: {},
+    connect: (_options, done) => void setImmediate(() => done(new Error('refused'), null)),
+  });
+  t.equal(await status, 500);
+  mock.timers.runAll();
+  t.equal(Date.now(), 0);
 });

@@ -57,7 +57,7 @@ interface UpgradeTunnelsOptions {
 }
 
 /** TLS options and headers for tunnels other than exec, attach and port-forward. */
-interface TunnelOptions {
+export interface TunnelOptions {
   readonly tls?: TlsMaterial;
   /** Opens and verifies the connection, in place of `tls`. */
   readonly connect?: buildConnector.connector;
@@ -195,14 +195,14 @@ export class UpgradeTunnels {
       });
       const leave = (): void => void request.destroy();
       client.once('close', leave);
-      request.once('close', () => {
-        clearTimeout(timer);
-        client.off('close', leave);
-      });
+      // A request whose `createConnection` fails emits no `close`.
+      for (const event of ['close', 'error', 'upgrade'])
+        request.once(event, () => {
+          clearTimeout(timer);
+          client.off('close', leave);
+        });
       request.once('error', (error) => fail(error.message, error));
       request.once('upgrade', (message, socket, head) => {
-        clearTimeout(timer);
-        client.off('close', leave);
         if (client.destroyed) socket.destroy();
         resolve({ message, socket, head });
       });
