@@ -16,7 +16,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const GENERATOR = 'scripts/generate.ts';
 const CLI = 'packages/naru/src/main.ts';
 
-/** Where releases up to 65c707a0 installed Node. Their supervisors and systemd units use this path until `naru upgrade`. */
+/** Where releases up to 0.2.0 installed Node. Their supervisors and systemd units use this path until `naru upgrade`. */
 const formerNode = join(root, 'node_modules', `node-linux-${process.arch}`, 'bin', 'node');
 
 /** Why this Node cannot run `file`, or undefined if it can. */

@@ -9,7 +9,7 @@ import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-au
 import { apiserverFlags } from '../../test/interop/apiserver-flags.ts';
 import { upstreamProgram } from '../../test/interop/upstream-programs.ts';
 import type { Side } from '../compare.ts';
-import { commandAtCommit } from '../earlier-commit.ts';
+import { commandAtCommit } from '../command-at-commit.ts';
 import { membersCpuSeconds, membersResidentMiB, startStoreCluster } from '../kv/store-cluster.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 import { endProgram, startProgram, type Program } from '../program.ts';

@@ -14,7 +14,7 @@ import { measureCreates, measurePuts } from './writes.ts';
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 18_200;
 /** The release that the targets of `start` and `pods` refer to. */
-const RELEASE = '3c4077a';
+const RELEASE = '0.1.0-2';
 
 /** How long and how often. */
 interface Effort {

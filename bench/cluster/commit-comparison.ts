@@ -1,7 +1,7 @@
 import { ProcessCluster } from '@naru/testkit';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { compareSides, none } from '../compare.ts';
-import { checkoutOf } from '../earlier-commit.ts';
+import { checkoutOf } from '../../scripts/earlier-commit.ts';
 import type { Row } from '../row.ts';
 import { deployHollowPods } from './hollow-pods.ts';
 

@@ -5,7 +5,7 @@ import { nativeProxies } from '@naru/node';
 import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
 import { ensureWrk } from '../../scripts/programs.ts';
 import { none } from '../compare.ts';
-import { commandAtCommit } from '../earlier-commit.ts';
+import { commandAtCommit } from '../command-at-commit.ts';
 import { print } from '../machine.ts';
 import { benchOptions } from '../options.ts';
 import { cpuSecondsOf, proportionalMiBOf } from '../process-figures.ts';

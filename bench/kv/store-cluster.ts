@@ -2,7 +2,7 @@ import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { StoreCluster, type StoreClusterOptions } from '@naru/testkit';
 import { componentEnvironment } from '../../packages/naru/src/process/component-command.ts';
-import { commandAtCommit } from '../earlier-commit.ts';
+import { commandAtCommit } from '../command-at-commit.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 
 export type StoreName = 'kv-raft' | 'etcd';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { runProgram } from '@naru/testkit';
 import { ensureClientGo } from '../../scripts/programs.ts';
-import { bundledCheckoutOf } from '../earlier-commit.ts';
+import { checkoutOf } from '../../scripts/earlier-commit.ts';
 import { print } from '../machine.ts';
 import type { BenchOptions } from '../options.ts';
 import type { Row } from '../row.ts';
@@ -47,7 +47,7 @@ async function compare(
   commit: string | undefined,
 ): Promise<Compared> {
   const program = exploration.subject === 'database' ? await buildDatabaseOperator(dir) : '';
-  const other = commit === undefined ? undefined : await bundledCheckoutOf(commit);
+  const other = commit === undefined ? undefined : await checkoutOf(commit);
   const ours = await explore({ ...exploration, program, checkout: root });
   const theirs = other === undefined ? {} : await explore({ ...exploration, program, checkout: other });
   return { of: (name) => ({ ours: ours[name] ?? Number.NaN, theirs: theirs[name] ?? Number.NaN }), program };

@@ -1,14 +1,14 @@
 #!/bin/bash
-# make-data.sh COMMIT [PART…]: records a release for the tests in this directory. Default: all parts but zeros.
-#   interface  COMMIT-interface.json  the package's exports, and its commands, flags, routes and startCluster() API
-#   data       COMMIT.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
-#   backup     COMMIT-backup.tar.gz   a full backup of a cluster that encrypts its Secrets
-#   volume     COMMIT-volume.tar.gz   a data directory with a PersistentVolume that a pod has written to
-#   groups     COMMIT-groups.tar.gz   a dual-stack cluster with a node group and allocated devices, and the list of its allocations
-#   zeros      COMMIT-zeros.tar.gz    for a release that stores zero values: the workloads of zero-values.yaml and their pods' UIDs
+# make-data.sh VERSION [PART…]: records a release of scripts/releases.ts for the tests in this directory. Default: all parts but zeros.
+#   interface  VERSION-interface.json  the package's exports, and its commands, flags, routes and startCluster() API
+#   data       VERSION.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
+#   backup     VERSION-backup.tar.gz   a full backup of a cluster that encrypts its Secrets
+#   volume     VERSION-volume.tar.gz   a data directory with a PersistentVolume that a pod has written to
+#   groups     VERSION-groups.tar.gz   a dual-stack cluster with a node group and allocated devices, and the list of its allocations
+#   zeros      VERSION-zeros.tar.gz    for a release that stores zero values: the workloads of zero-values.yaml and their pods' UIDs
 # It needs kubectl, etcdctl, ip and user namespaces.
 set -euo pipefail
-commit=$1
+version=$1
 shift
 [ $# -gt 0 ] || set -- interface data backup volume groups
 dir=$(cd "$(dirname "$0")" && pwd)
@@ -17,16 +17,16 @@ if [ -z "${RELEASE_CHECKOUT:-}" ]; then
   RELEASE_CHECKOUT=$(mktemp -d)
   export RELEASE_CHECKOUT
   trap 'rm -rf "$RELEASE_CHECKOUT"' EXIT
-  git -C "$dir/../.." archive "$commit" | tar -x -C "$RELEASE_CHECKOUT"
+  git -C "$dir/../.." archive "$(grep -F "version: '$version'" "$dir/../../scripts/releases.ts" | grep -oE '[0-9a-f]{40}')" | tar -x -C "$RELEASE_CHECKOUT"
   cd "$RELEASE_CHECKOUT"
   npm ci --ignore-scripts --no-audit --no-fund
-  # Releases up to 65c707a0 have Node as a dependency. Later ones download it if this one cannot run the sources.
+  # Releases up to 0.2.0 have Node as a dependency. Later ones download it if this one cannot run the sources.
   PATH=$PWD/node_modules/.bin:$PWD/.cache/node-24/bin:$PATH
   NARU_FROM_SOURCE=1 node scripts/bootstrap.mjs packages/naru/src/main.ts --help > /dev/null
   hash -r
   # The namespaces keep this machine's name, ID, addresses and paths out of the data, and end the clusters with the script.
-  unshare --map-root-user --uts --net --pid --fork --mount-proc "$dir/make-data.sh" "$commit" "$@"
-  ls -l "$dir/$commit"*
+  unshare --map-root-user --uts --net --pid --fork --mount-proc "$dir/make-data.sh" "$version" "$@"
+  ls -l "$dir/$version"*
   exit
 fi
 
@@ -41,7 +41,7 @@ done
 naru() { node packages/naru/src/main.ts "$@" --data-dir="$data"; }
 up() { naru up --detach --kv=1 --apiservers=1 --nodes=1 --port-base=27300 "$@"; }
 kubectl() { command kubectl --kubeconfig="$data/admin.kubeconfig" --cache-dir=/mnt/kubectl "$@"; }
-pack() { tar -czf "$dir/$commit$1.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 "${@:2}"; }
+pack() { tar -czf "$dir/$version$1.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 "${@:2}"; }
 
 apply_objects() {
   # The first attempt fails, because the last object's kind is not served yet.
@@ -52,7 +52,7 @@ apply_objects() {
 }
 
 record_interface() {
-  node "$dir/public-interface.ts" "$PWD" | node_modules/.bin/oxfmt --stdin-filepath=interface.json > "$dir/$commit-interface.json"
+  node "$dir/public-interface.ts" "$PWD" | node_modules/.bin/oxfmt --stdin-filepath=interface.json > "$dir/$version-interface.json"
 }
 
 record_data() {
@@ -86,7 +86,7 @@ resources: [{ resources: [secrets], providers: [{ aesgcm: { keys: [{ name: one, 
 END
   up --runtime=hollow --extra-config=apiserver.encryption-provider-config=/mnt/encryption.yaml
   apply_objects
-  naru backup - --full | gzip -9 > "$dir/$commit-backup.tar.gz"
+  naru backup - --full | gzip -9 > "$dir/$version-backup.tar.gz"
   naru down
 }
 

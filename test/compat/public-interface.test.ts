@@ -1,22 +1,22 @@
-// Programs and scripts written against a release (COMMIT-interface.json, from make-data.sh) find all that they use.
-import { readdirSync, readFileSync } from 'node:fs';
+// Programs and scripts written against a release (VERSION-interface.json, from make-data.sh) find all that they use.
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { isCIdentifier, isEnvVarName, isTooManyRequests, newStatusError } from '@naru/api';
+import { releases } from '../../scripts/releases.ts';
 import { publicInterfaceOf, type PublicInterface } from './public-interface.ts';
 
 const current = await publicInterfaceOf(join(import.meta.dirname, '..', '..'));
-const records = readdirSync(import.meta.dirname).filter((name) => name.endsWith('-interface.json'));
 
 /** A list flag accepts all that a string flag did. */
 const offers = (present: readonly string[], name: string): boolean =>
   present.includes(name) || present.includes(name.replace(/ string$/u, ' list'));
 
-t.ok(records.length > 0);
-for (const record of records) {
-  const released = JSON.parse(readFileSync(join(import.meta.dirname, record), 'utf8')) as Partial<PublicInterface>;
+for (const { version } of releases) {
+  const record = join(import.meta.dirname, `${version}-interface.json`);
+  const released = JSON.parse(readFileSync(record, 'utf8')) as Partial<PublicInterface>;
   for (const [part, namesByOwner] of Object.entries(released))
-    await t.test(`nothing is removed from the ${part} of ${record.replace('-interface.json', '')}`, (t) => {
+    await t.test(`nothing is removed from the ${part} of ${version}`, (t) => {
       for (const [owner, names] of Object.entries(namesByOwner)) {
         const present = current[part as keyof PublicInterface][owner];
         t.strictSame(present === undefined ? [owner] : names.filter((name) => !offers(present, name)), [], owner);

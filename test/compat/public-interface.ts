@@ -41,7 +41,7 @@ async function exportsOf(root: string): Promise<NamesByOwner> {
 /** Reads the pages that test/docs/flags.test.ts keeps equal to every `--help`. */
 async function flagsOf(root: string): Promise<NamesByOwner> {
   const flags: Record<string, string[]> = {};
-  // The releases up to 022c0b7a keep them directly in docs.
+  // The releases up to 0.1.0-3 keep them directly in docs.
   for (const page of globSync('docs/**/{flags,cli}.md', { cwd: root }))
     for (const section of (await readFile(join(root, page), 'utf8')).split(/^## /mu)) {
       const [heading = ''] = section.split('\n', 1);
@@ -132,7 +132,7 @@ export async function publicInterfaceOf(root: string): Promise<PublicInterface> 
 
 if (process.argv[1] === import.meta.filename) {
   const { exports, ...rest } = await publicInterfaceOf(process.argv[2] ?? '.');
-  // The workspace packages are internal. Only the records up to 65c707a0 include them, and those stay as they are.
+  // The workspace packages are internal. Only the records up to 0.2.0 include them, and those stay as they are.
   const released = { '@naru/naru': exports['@naru/naru'] };
   process.stdout.write(`${JSON.stringify({ exports: released, ...rest }, undefined, 2)}\n`);
 }

@@ -1,7 +1,7 @@
 // The data directories and backups of earlier releases (from make-data.sh) work with this one, and lose nothing.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { Test } from '@naru/testkit/tap';
@@ -10,6 +10,7 @@ import { eventually, ProcessCluster, reservePortBase, runProgram } from '@naru/t
 import { protobufRoundTrip } from '../../packages/apiserver/test/protobuf-round-trip.ts';
 import { LOOPBACK_BLOCKS } from '../../packages/naru/src/spec/placement.ts';
 import { PORTS_PER_CLUSTER } from '../../packages/naru/src/spec/ports.ts';
+import { newestRelease, oldestRelease, releases } from '../../scripts/releases.ts';
 
 const naru = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');
 const objects = join(import.meta.dirname, 'objects.yaml');
@@ -28,10 +29,6 @@ async function reserveTwin(): Promise<Disposable | false> {
   }
 }
 
-const commitsWith = (suffix: string): string[] =>
-  readdirSync(import.meta.dirname).flatMap((name) =>
-    name.replace(/^\w+/u, '') === suffix ? [name.slice(0, -suffix.length)] : [],
-  );
 const unpack = (archive: string, dir: string): void =>
   void execFileSync('tar', ['-xzf', join(import.meta.dirname, archive), '-C', dir]);
 const startFrom = async (archive: string): Promise<ProcessCluster> =>
@@ -54,22 +51,26 @@ async function checkObjects(t: Test, cluster: ProcessCluster): Promise<void> {
 }
 
 /** The oldest and the newest release, which the system suite tests. The long suite tests the others. */
-const ENDS = ['29c474f', '5ccc6b48'];
+const ENDS = [oldestRelease, newestRelease];
 
-export async function testStoredData(t: Test, releases: 'ends' | 'between'): Promise<void> {
+export async function testStoredData(t: Test, which: 'ends' | 'between'): Promise<void> {
   using _ = await eventually(reserveTwin, { deadlineMs: 400_000 });
-  const chosenWith = (suffix: string): string[] => {
-    const commits = commitsWith(suffix);
-    assert(commits.length > 0, `no archive ends in ${suffix}`);
-    return commits.filter((each) => ENDS.includes(each) === (releases === 'ends'));
+  const chosen = releases.filter((each) => ENDS.includes(each) === (which === 'ends')).map(({ version }) => version);
+  const chosenWith = (suffix: string): readonly string[] => {
+    const isRecorded = (version: string): boolean => existsSync(join(import.meta.dirname, `${version}${suffix}`));
+    assert(
+      releases.some(({ version }) => isRecorded(version)),
+      `no archive ends in ${suffix}`,
+    );
+    return chosen.filter(isRecorded);
   };
 
-  for (const commit of chosenWith('.tar.gz'))
-    await t.test(`a cluster starts from the data directory of ${commit}`, async (t) => {
-      await using cluster = await startFrom(`${commit}.tar.gz`);
+  for (const version of chosen)
+    await t.test(`a cluster starts from the data directory of ${version}`, async (t) => {
+      await using cluster = await startFrom(`${version}.tar.gz`);
       await checkObjects(t, cluster);
       const client = await runProgram(process.execPath, [
-        join(import.meta.dirname, '29c474f-client.ts'),
+        join(import.meta.dirname, '0.1.0-1-client.ts'),
         cluster.kubeconfig,
       ]);
       t.equal(
@@ -79,9 +80,9 @@ export async function testStoredData(t: Test, releases: 'ends' | 'between'): Pro
       );
     });
 
-  for (const commit of chosenWith('-backup.tar.gz'))
-    await t.test(`a full backup of ${commit} restores the objects, options, keys and encryption file`, async (t) => {
-      const [dir, name] = [t.testdir(), `${commit}-backup.tar.gz`];
+  for (const version of chosenWith('-backup.tar.gz'))
+    await t.test(`a full backup of ${version} restores the objects, options, keys and encryption file`, async (t) => {
+      const [dir, name] = [t.testdir(), `${version}-backup.tar.gz`];
       const archive = join(dir, 'backup.tar');
       writeFileSync(archive, gunzipSync(readFileSync(join(import.meta.dirname, name))));
       await using cluster = await ProcessCluster.start({
@@ -97,19 +98,19 @@ export async function testStoredData(t: Test, releases: 'ends' | 'between'): Pro
       t.match(JSON.parse(read(cluster.dataDir, 'cluster.json')), { kv: 1, apiservers: 1, nodes: 1, runtime: 'hollow' });
     });
 
-  for (const commit of chosenWith('-volume.tar.gz'))
-    await t.test(`a new pod reads the file that a pod wrote to a volume under ${commit}`, async (t) => {
+  for (const version of chosenWith('-volume.tar.gz'))
+    await t.test(`a new pod reads the file that a pod wrote to a volume under ${version}`, async (t) => {
       // The PersistentVolume stores the absolute path at which make-data.sh had the data directory, so this is also a move.
-      await using cluster = await startFrom(`${commit}-volume.tar.gz`);
+      await using cluster = await startFrom(`${version}-volume.tar.gz`);
       t.equal(await cluster.kubectl('get', 'pvc/notes', '--output=jsonpath={.status.phase}'), 'Bound');
       await cluster.kubectl('apply', '-f', join(import.meta.dirname, 'volume-reader.yaml'));
       await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', 'pod/reader', '--timeout=60s');
       t.equal(await cluster.kubectl('logs', 'reader'), 'written before the upgrade\n');
     });
 
-  for (const commit of chosenWith('-groups.tar.gz'))
-    await t.test(`a cluster of ${commit} keeps its IP families, node groups and allocated devices`, async (t) => {
-      await using cluster = await startFrom(`${commit}-groups.tar.gz`);
+  for (const version of chosenWith('-groups.tar.gz'))
+    await t.test(`a cluster of ${version} keeps its IP families, node groups and allocated devices`, async (t) => {
+      await using cluster = await startFrom(`${version}-groups.tar.gz`);
       const columns = `--output=custom-columns-file=${join(import.meta.dirname, 'allocation-columns.txt')}`;
       t.equal(
         await cluster.kubectl('get', 'nodes,services,resourceclaims,pods', columns),
@@ -125,9 +126,9 @@ export async function testStoredData(t: Test, releases: 'ends' | 'between'): Pro
       );
     });
 
-  for (const commit of chosenWith('-zeros.tar.gz'))
-    await t.test(`workloads that ${commit} stored with zero values keep their pods`, async (t) => {
-      await using cluster = await startFrom(`${commit}-zeros.tar.gz`);
+  for (const version of chosenWith('-zeros.tar.gz'))
+    await t.test(`workloads that ${version} stored with zero values keep their pods`, async (t) => {
+      await using cluster = await startFrom(`${version}-zeros.tar.gz`);
       const field = async (what: string, path: string): Promise<string> =>
         await cluster.kubectl('get', what, `--output=jsonpath={${path}}`);
       const workloads = [

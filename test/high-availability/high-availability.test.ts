@@ -12,12 +12,12 @@ import { checkWrites, failMachine } from './machine-failure.ts';
 import { documented } from './manual-commands.ts';
 import { upgradeAll } from './rolling-upgrade.ts';
 import { runScenario } from './scenario.ts';
-import { ensureRelease } from '../e2e/release.ts';
+import { ensureRelease } from '../../scripts/earlier-commit.ts';
 
 await requireContainerd(t);
 
 const root = join(import.meta.dirname, '..', '..');
-const release = await ensureRelease('3c4077a');
+const release = await ensureRelease('0.1.0-2');
 const controlPlane = ['first', 'second', 'third'];
 const workers = ['worker'];
 const cluster = await MachineCluster.boot([...controlPlane, ...workers, 'empty']);
@@ -65,7 +65,7 @@ async function fail(t: Test, victim: string, whileOff = async (): Promise<void> 
 }
 
 await runScenario(t, cluster, {
-  'the current version takes over a cluster of release 3c4077a, and gives it an address pool': async (t) => {
+  'the current version takes over a cluster of release 0.1.0-2, and gives it an address pool': async (t) => {
     const address = machines.addressOf('first');
     machines.install('first', release);
     await machines.naru('first', 'up', '--detach', '--runtime=containerd', `--listen=${address}`);

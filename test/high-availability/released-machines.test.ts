@@ -1,8 +1,10 @@
-// Three control-plane machines of a release are upgraded one at a time. Those of 022c0b7a publish no reports; later ones do.
+// Three control-plane machines of a release are upgraded one at a time. Those of 0.1.0-3, the first to have them, publish no reports;
+// later ones do.
 import t, { type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { requireContainerd } from '../containers/container-cluster.ts';
-import { ensureRelease } from '../e2e/release.ts';
+import { ensureRelease } from '../../scripts/earlier-commit.ts';
+import { newestRelease } from '../../scripts/releases.ts';
 import { nowMs } from './attempts.ts';
 import { MachineCluster } from './machine-cluster.ts';
 import { checkWrites } from './machine-failure.ts';
@@ -60,5 +62,5 @@ async function upgradeFrom(t: Test, release: string): Promise<void> {
   });
 }
 
-for (const release of ['022c0b7a', '65c707a0', 'eb81d06e', '5ccc6b48'] as const)
+for (const release of ['0.1.0-3', newestRelease.version] as const)
   await t.test(`machines of ${release} are upgraded`, async (t) => await upgradeFrom(t, await ensureRelease(release)));

@@ -1,14 +1,13 @@
 // Under Compose: the volumes of a release with containerd 1.6, and the variables that set options.
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { join } from 'node:path';
 import { addonRoles, type KubeList, type Node } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { ComposeProject, patiently } from '../containers/compose-project.ts';
 import { container } from '../containers/container-cluster.ts';
 import { networkPlugin, webServerOn } from '../containers/network-plugin.ts';
-import { ensureRelease } from '../e2e/release.ts';
+import { checkoutOf } from '../../scripts/earlier-commit.ts';
 
 const project = await ComposeProject.open(t);
 const { type, failure, lines, ready, apply, build } = project;
@@ -27,8 +26,8 @@ async function up(command: string): Promise<void> {
 
 await project.prepare();
 
-await t.test("the volumes of release 65c707a0 keep their pods' data and images", async (t) => {
-  const release = join(await ensureRelease('65c707a0'), '..', '..', '..', '..');
+await t.test("the volumes of release 0.2.0 keep their pods' data and images", async (t) => {
+  const release = await checkoutOf('0.2.0');
   await project.engine?.importNodeImage('node:24-bookworm-slim');
   const old = `docker compose -f ${release}/docker-compose.yml -f test.json`;
   await build(`${old} build`);

@@ -1,4 +1,4 @@
-// `naru upgrade` of a control-plane machine and a worker that run under release 3c4077a, and then under this version.
+// `naru upgrade` of a control-plane machine and a worker that run under release 0.1.0-2, and then under this version.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
@@ -7,12 +7,12 @@ import { ControlClient } from '../../packages/naru/src/supervisor/control-client
 import { BUSYBOX_IMAGE as image, loadBusybox } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { startMachines } from '../containers/machines.ts';
-import { ensureRelease } from '../e2e/release.ts';
+import { ensureRelease } from '../../scripts/earlier-commit.ts';
 import { underTraffic } from '../e2e/steady-requests.ts';
 import { zombiesOf } from '../e2e/zombies.ts';
 
 await requireContainerd(t);
-const release = await ensureRelease('3c4077a');
+const release = await ensureRelease('0.1.0-2');
 
 const names = ['first', 'worker'] as const;
 const { machines, dir, portBase } = await startMachines(t, names);
@@ -94,7 +94,7 @@ async function upgradeAll(test: Test, targets: readonly string[], from: RegExp):
   test.equal(await kubectl('exec', 'on-worker', '--', 'cat', '/www/index.html'), 'on-worker\n');
 }
 
-await t.test('machines that run under release 3c4077a are taken over, and their containers keep running', async (t) => {
+await t.test('machines that run under release 0.1.0-2 are taken over, and their containers keep running', async (t) => {
   for (const each of names) machines.install(each, release);
   const flags = ['--nodes=1', '--runtime=containerd', `--listen=${machines.addressOf('first')}`];
   await machines.naru('first', 'up', '--detach', `--port-base=${portBase}`, ...flags);

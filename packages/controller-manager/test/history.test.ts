@@ -50,7 +50,7 @@ await t.test('each template has one ControllerRevision, and a rollback makes it 
   t.end();
 });
 
-await t.test('a revision that release 022c0b7a stored still matches its template', (t) => {
+await t.test('a revision that release 0.1.0-3 stored still matches its template', (t) => {
   const metadata = { labels: { app: 'statefulset' } };
   const spec = {
     containers: [

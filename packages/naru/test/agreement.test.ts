@@ -75,7 +75,7 @@ const writesB = { encryption: [secrets(B, A)] };
 const cases: readonly (readonly [title: string, given: Case, action: string, text?: RegExp])[] = [
   ['all agree', {}, 'serve'],
   ['one peer is off', { peers: [off, same] }, 'serve'],
-  ['peers of 022c0b7a publish nothing', { peers: [{}, {}], hasLeader: false }, 'serve'],
+  ['peers of 0.1.0-3 publish nothing', { peers: [{}, {}], hasLeader: false }, 'serve'],
   ['the first start after an upgrade', { record: { store: off, list: off, served: off } }, 'serve'],
   ['no peer responds', { peers: [off, off], hasLeader: false }, 'wait', /no other control-plane machine/u],
   ['no peer responds, but the local members are a quorum', { peers: [off, off] }, 'serve'],

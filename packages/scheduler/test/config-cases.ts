@@ -104,7 +104,7 @@ export const invalidConfigs: Readonly<Record<string, readonly [string, string]>>
   ],
 };
 
-/** Files that kube-scheduler refuses and release 022c0b7a accepts, each with the field that the warning names. */
+/** Files that kube-scheduler refuses and release 0.1.0-3 accepts, each with the field that the warning names. */
 export const notPortableConfigs = {
   unnamedProfile: [file('profiles: [{ schedulerName: a }, {}]'), 'profiles[1].schedulerName'],
   unusedPercentage: [

@@ -1,4 +1,4 @@
-/** Exported by release 3c4077a and kept for programs that use it. naru's own files are validated by schemas: see validate.ts. */
+/** Exported by release 0.1.0-2 and kept for programs that use it. naru's own files are validated by schemas: see validate.ts. */
 import { parseDuration, UsageError } from '../process/flags.ts';
 import { decodeDocument, isObject, type ConfigurationType } from './configuration-file.ts';
 import { unsupportedValue } from './validate.ts';

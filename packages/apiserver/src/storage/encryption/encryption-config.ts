@@ -122,7 +122,7 @@ export class Encryption {
   }
 
   /**
-   * The providers with which releases up to 022c0b7a wrote a resource, whose data must stay readable. They ignored a name with a
+   * The providers with which releases up to 0.1.0-3 wrote a resource, whose data must stay readable. They ignored a name with a
    * trailing dot, and applied the rules for events.k8s.io to Events.
    */
   #releasedTransformersOf({ group: own, resource }: GroupResource): readonly ValueTransformer[] {

@@ -1,4 +1,4 @@
-// 29c474f-client.ts KUBECONFIG: a small operator, written against the packages of 29c474f. If it stops working, mend the packages.
+// 0.1.0-1-client.ts KUBECONFIG: a small operator, written against the packages of 0.1.0-1. If it stops working, mend the packages.
 import { configMaps, isNotFound } from '@naru/api';
 import { Controller, LeaderElector, loadKubeconfig, RestClient, SharedInformerFactory } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
