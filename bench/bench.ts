@@ -1,5 +1,5 @@
 import { benchOptions, type BenchOptions } from './options.ts';
-import { printTable, type Row, type Sides } from './row.ts';
+import { ResultTable, type RowSink, type Sides } from './row.ts';
 
 /** Measurements that make one table. */
 export interface Bench {
@@ -10,7 +10,7 @@ export interface Bench {
   readonly takesCommit?: boolean;
   readonly sides: Sides;
   /** Adds the rows of the measurements that `options` name, each as soon as it is there. */
-  readonly measure: (options: BenchOptions, rows: Row[]) => Promise<void>;
+  readonly measure: (options: BenchOptions, rows: RowSink) => Promise<void>;
 }
 
 /** A bench as a command: measures what its arguments ask for, and prints the table. */
@@ -18,12 +18,7 @@ export function commandOf(bench: Bench): (args: readonly string[]) => Promise<vo
   return async (args) => {
     const options = benchOptions(args, bench);
     if (options === undefined) return;
-    const rows: Row[] = [];
-    try {
-      await bench.measure(options, rows);
-    } finally {
-      // What was measured before something failed is not lost.
-      printTable(rows, bench.sides);
-    }
+    using table = new ResultTable(bench.sides);
+    await bench.measure(options, table);
   };
 }

@@ -74,7 +74,7 @@ export interface Sides {
 }
 
 /** Prints the rows as a table in Markdown. */
-export function printTable(rows: readonly Row[], sides: Sides): void {
+function printTable(rows: readonly Row[], sides: Sides): void {
   const theirs = ({ theirs = Number.NaN }: Row): number => theirs;
   const compared: readonly Column[] =
     sides.theirs === undefined
@@ -96,4 +96,39 @@ export function printTable(rows: readonly Row[], sides: Sides): void {
   const [head = [], ...rest] = lines;
   for (const line of [head, widths.map((width) => '-'.repeat(width)), ...rest])
     print(`| ${line.map((text, i) => text.padEnd(widths[i] ?? 0)).join(' | ')} |`);
+}
+
+/** Takes rows as they are measured. */
+export interface RowSink {
+  push(...rows: readonly Row[]): void;
+}
+
+/** Prints each row at once, so that an interrupted run loses nothing, and all of them as a table when it is disposed. */
+export class ResultTable implements RowSink, Disposable {
+  readonly #sides: Sides;
+  readonly #rows: Row[] = [];
+
+  constructor(sides: Sides) {
+    this.#sides = sides;
+  }
+
+  push(...rows: readonly Row[]): void {
+    for (const row of rows) {
+      this.#rows.push(row);
+      const { work, unit, ours, theirs = Number.NaN } = row;
+      const figures = [
+        [this.#sides.ours, ours, unit],
+        [this.#sides.theirs, theirs, unit],
+        ['ratio', ours / theirs, ''],
+      ] as const;
+      const known = figures.flatMap(([name, value, suffix]) =>
+        Number.isNaN(value) ? [] : `${name} ${figure(value)} ${suffix}`.trimEnd(),
+      );
+      print(`  ${work}${known.length === 0 ? '' : `: ${known.join(', ')}`}`);
+    }
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#rows.length > 0) printTable(this.#rows, this.#sides);
+  }
 }

@@ -3,7 +3,7 @@ import type { Bench } from './bench.ts';
 import { clusterBench } from './cluster/bench.ts';
 import { controlPlaneBench } from './control-plane/bench.ts';
 import { kvBench } from './kv/bench.ts';
-import type { Row } from './row.ts';
+import type { RowSink } from './row.ts';
 import { schedulerBench } from './scheduler/bench.ts';
 
 interface Part {
@@ -38,18 +38,17 @@ export const summaryBench: Bench = {
   usage,
   sides: { ours: 'naru', theirs: 'upstream or release' },
   async measure({ quick, only }, rows) {
+    const mainRows: RowSink = { push: (...all) => rows.push(...all.filter(({ work }) => !work.startsWith(' '))) };
     for (const { id, bench, name } of measurements) {
       if (!only.includes(id)) continue;
-      const measured: Row[] = [];
       try {
-        await bench.measure({ quick, only: [name] }, measured);
+        await bench.measure({ quick, only: [name] }, mainRows);
       } catch (error) {
         // The others are measured all the same.
         console.error(error);
         process.exitCode = 1;
-        measured.push({ work: `${id} failed, see above`, unit: '', ours: Number.NaN });
+        rows.push({ work: `${id} failed, see above`, unit: '', ours: Number.NaN });
       }
-      rows.push(...measured.filter(({ work }) => !work.startsWith(' ')));
     }
   },
 };

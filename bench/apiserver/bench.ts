@@ -4,7 +4,7 @@ import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
 import { compareSides, none, type Figures } from '../compare.ts';
 import type { Bench } from '../bench.ts';
 import { print } from '../machine.ts';
-import type { Row } from '../row.ts';
+import type { Row, RowSink } from '../row.ts';
 import { ApiSystem } from './api-system.ts';
 import { compareServers, serverNames } from './compare-servers.ts';
 import { measureProtocols } from './go-protocols.ts';
@@ -126,9 +126,9 @@ type Measures = Readonly<Record<string, (systems: Systems, effort: Effort) => Pr
 class ApiserverBench {
   readonly #effort: Effort;
   readonly #only: readonly string[];
-  readonly #rows: Row[];
+  readonly #rows: RowSink;
 
-  constructor(effort: Effort, only: readonly string[], rows: Row[]) {
+  constructor(effort: Effort, only: readonly string[], rows: RowSink) {
     this.#effort = effort;
     this.#only = only;
     this.#rows = rows;

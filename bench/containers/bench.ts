@@ -11,7 +11,7 @@ import { BUSYBOX_IMAGE as IMAGE, loadBusybox } from '../../test/containers/busyb
 import { median, print } from '../machine.ts';
 import { benchOptions } from '../options.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
-import { printTable, type Row } from '../row.ts';
+import { ResultTable } from '../row.ts';
 import { CriPods } from './cri-pods.ts';
 
 const NODE = 'node-1';
@@ -125,7 +125,7 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
   const client = stack.use(new RestClient(await loadKubeconfig(cluster.kubeconfig)));
   const socket = `/run/naru-${cluster.portBase}/${NODE}/containerd.sock`;
   const api = new ApiPods(client, socket);
-  const rows: Row[] = [];
+  const rows = stack.use(new ResultTable({ ours: 'naru', theirs: 'CRI alone' }));
   // The first of each compile code.
   await api.start(1);
   await api.removeAll();
@@ -170,7 +170,6 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
     );
   }
   const grown = (await sum(pids, residentMiBOf)) - memory;
-  printTable(rows, { ours: 'naru', theirs: 'CRI alone' });
   if (idle !== undefined)
     print(
       `idle node (containerd, kubelet, kube-proxy): ${(idle * 100).toFixed(1)} % of a core, ${memory.toFixed(0)} MiB resident`,

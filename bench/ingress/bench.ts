@@ -9,7 +9,7 @@ import { commandAtCommit } from '../command-at-commit.ts';
 import { print } from '../machine.ts';
 import { benchOptions } from '../options.ts';
 import { cpuSecondsOf, proportionalMiBOf } from '../process-figures.ts';
-import { printTable, type Row } from '../row.ts';
+import { ResultTable, type Row } from '../row.ts';
 import { wrk } from '../wrk.ts';
 import { slowestEndpointChangeMs } from './endpoint-change.ts';
 import {
@@ -114,31 +114,29 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
     const minimal = await startByHand(stack, name, { dir, backend, isMinimal: true });
     const rate = async (work: string, ours: RunningProxy, theirs = byHand): Promise<Row> =>
       (await sideBySide(ours, theirs, Math.min(rounds, 3)))(work);
-    const rows = [
-      ...rowsOf(await sideBySide(native, byHand, rounds), 0.8),
-      await rate('GET, by hand with only X-Forwarded-For', native, minimal),
-      await rate("GET, with naru's access log", logging),
-      await rate('GET, with the built-in proxy alone', builtIn),
-    ];
+    using table = new ResultTable({ ours: `naru + ${name}`, theirs: 'by hand' });
+    table.push(...rowsOf(await sideBySide(native, byHand, rounds), 0.8));
+    table.push(await rate('GET, by hand with only X-Forwarded-For', native, minimal));
+    table.push(await rate("GET, with naru's access log", logging));
+    table.push(await rate('GET, with the built-in proxy alone', builtIn));
     const { server, client } = await startApi(stack, backend, INGRESSES);
     const large = await startIngress(stack, [...command, `--master=${server}`]);
-    printTable(
-      [
-        ...rows,
-        await rate(`GET, with ${INGRESSES} Ingresses`, large),
-        {
-          work: `slowest endpoint change, ${INGRESSES} Ingresses`,
-          unit: 'ms',
-          ours: await slowestEndpointChangeMs(client, large),
-          must: { kind: 'below', bound: 1000 },
-        },
-        { work: `memory, ${INGRESSES} Ingresses`, unit: 'MiB', ours: await total(large.pid, proportionalMiBOf) },
-      ],
-      { ours: `naru + ${name}`, theirs: 'by hand' },
-    );
+    table.push(await rate(`GET, with ${INGRESSES} Ingresses`, large));
+    table.push({
+      work: `slowest endpoint change, ${INGRESSES} Ingresses`,
+      unit: 'ms',
+      ours: await slowestEndpointChangeMs(client, large),
+      must: { kind: 'below', bound: 1000 },
+    });
+    table.push({
+      work: `memory, ${INGRESSES} Ingresses`,
+      unit: 'MiB',
+      ours: await total(large.pid, proportionalMiBOf),
+    });
   }
   if (commit === undefined || !only.includes('commit')) return;
   print(`measuring ${commit}`);
   const earlier = await startIngress(shared, [...(await commandAtCommit(commit, 'ingress')), ...flags]);
-  printTable(rowsOf(await sideBySide(builtIn, earlier, rounds), 0.9), { ours: 'naru', theirs: commit });
+  using table = new ResultTable({ ours: 'naru', theirs: commit });
+  table.push(...rowsOf(await sideBySide(builtIn, earlier, rounds), 0.9));
 }

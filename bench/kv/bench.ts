@@ -9,14 +9,14 @@ import { loads, type Effort } from './loads.ts';
 import { measureMemory } from './memory.ts';
 import { measureRestart } from './restart.ts';
 import { measureDiskUse, measureWriteAmplification } from './rewrites.ts';
-import type { Row } from '../row.ts';
+import type { Row, RowSink } from '../row.ts';
 import { measureSlowSnapshot } from './slow-snapshot.ts';
 import { startStoreCluster } from './store-cluster.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 18_200;
 /** The last release that kept all values in memory. */
-const RELEASE = '65c707a0';
+const RELEASE = '0.2.0';
 
 const full: Effort = { seconds: 5, rounds: 3, watchPuts: 1000, memoryPuts: 1_000_000, kills: 20 };
 const quick: Effort = { seconds: 2, rounds: 1, watchPuts: 200, memoryPuts: 100_000, kills: 3 };
@@ -44,7 +44,7 @@ NAME: ${names.join(', ')}
 --commit: the commit that commit-puts and commit-reads are compared with; default: ${RELEASE}.
 `;
 
-async function measureLoads(effort: Effort, wanted: (name: string) => boolean, rows: Row[]): Promise<void> {
+async function measureLoads(effort: Effort, wanted: (name: string) => boolean, rows: RowSink): Promise<void> {
   const chosen = Object.entries(loads).filter(([name]) => wanted(name));
   if (chosen.length === 0) return;
   await using ours = await startStoreCluster('kv-raft');

@@ -4,8 +4,7 @@ import { ensureEtcd } from '../../scripts/programs.ts';
 import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
 import type { Side } from '../compare.ts';
 import { startControlPlane } from '../control-plane/control-plane.ts';
-import { print } from '../machine.ts';
-import { printTable, type Row, type Target } from '../row.ts';
+import { ResultTable, type Row, type Target } from '../row.ts';
 import { components, HOLLOW_NODES, Run, sideNames, timedPhases, type FigureName } from './run.ts';
 import { PODS_PER_NODE } from './workloads.ts';
 
@@ -135,12 +134,15 @@ export async function benchScale(args: readonly string[]): Promise<void> {
   await (await startControlPlane('ours'))[Symbol.asyncDispose]();
   if (values.profile !== undefined)
     process.env['NODE_OPTIONS'] = `--cpu-prof --cpu-prof-dir=${JSON.stringify(resolve(values.profile))}`;
-  for (const { nodes, runs } of sizes)
+  using table = new ResultTable(sideNames);
+  for (const size of sizes) {
+    const { nodes, runs } = size;
     for (const side of sides) {
       const run = new Run({ side, nodes, singlePods: quick ? 40 : 200, phaseTimeoutSeconds, verbose });
       runs[side] = run;
       await run.measure();
     }
-  print('');
-  printTable([...sizes.flatMap(rowsOf), ...growthRows(sizes)], sideNames);
+    table.push(...rowsOf(size));
+  }
+  table.push(...growthRows(sizes));
 }
