@@ -192,6 +192,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/testing-core/calls',
   '@naru/testing-core/worker',
   '@naru/testing/worker',
+  '@naru/testkit/scale',
   '@naru/testkit/tap',
   ...components.map((name) => `@naru/${name}/program`),
 ]);

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import { promises as dns } from 'node:dns';
 import { connect } from 'node:net';
 import { once } from 'node:events';
+import { setTimeout as delay } from 'node:timers/promises';
 import fc from 'fast-check';
 import t, { type Test } from '@naru/testkit/tap';
+import { propertyRuns, slow } from '@naru/testkit/scale';
 import { endpointSlices, services } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { silentLogger, systemClock, type Clock } from '@naru/component';
@@ -51,8 +53,8 @@ const newResolver = ({
     logger: silentLogger(),
   });
 
-function clientOf(port: number, options = { timeout: 60_000, tries: 1 }): dns.Resolver {
-  const client = new dns.Resolver(options);
+function clientOf(port: number): dns.Resolver {
+  const client = new dns.Resolver({ timeout: 60_000, tries: 1 });
   client.setServers([`127.0.0.1:${port}`]);
   return client;
 }
@@ -147,7 +149,7 @@ await t.test('a name is forwarded to the resolvers of the longest matching stub 
   t.same(await client.resolve4('far.default.svc.cluster.local'), ['192.0.2.1']);
 });
 
-await t.test('many queries in one connection are all answered', async (t) => {
+await t.test('many queries in one connection are all answered', slow, async (t) => {
   const { port } = await serve(t, { view });
   const socket = connect(port, '127.0.0.1');
   t.teardown(() => socket.destroy());
@@ -189,7 +191,7 @@ await t.test('any query gets a well-formed answer within the size limit, or none
         readAnswer(answer);
       });
     }),
-    { seed: 1, numRuns: 2000 },
+    propertyRuns(2000),
   );
   let rcode = -1;
   resolver.resolve(valid.subarray(0, 20), 'udp', (answer) => (rcode = readAnswer(answer).rcode));
@@ -230,31 +232,37 @@ async function startServer(options: Partial<DnsOptions> = {}, clock: Clock = sys
   return await start({ ...defaults, api, ...options }, testEnvironment({ clock }));
 }
 
-await t.test('a successor takes over the port and the slice, and no query fails', async (t) => {
-  const port = await freePort();
-  const shared = { addresses: [{ host: '127.0.0.1', port }], reusePort: true };
-  await using old = await startServer(shared);
-  const slice = async () => await client.get(endpointSlices, 'kube-dns-127-0-0-1', { namespace: 'kube-system' });
-  const { metadata } = await eventually(slice);
-  const answers = new Set<string>();
-  const ask = async (): Promise<void> => {
-    // A new client has a new source port, which the kernel may assign to either server.
-    const resolver = clientOf(port, { timeout: 5000, tries: 2 });
-    answers.add(String(await resolver.resolve4('kubernetes.default.svc.cluster.local').catch(String)));
-  };
-  const askDuring = async <T>(work: PromiseLike<T>): Promise<T> => {
-    const state = { isDone: false };
-    const done = Promise.resolve(work).finally(() => (state.isDone = true));
-    while (!state.isDone) await ask();
-    return await done;
-  };
-  await using _successor = await askDuring(startServer(shared));
-  await askDuring(eventually(async () => (await slice()).metadata.resourceVersion !== metadata.resourceVersion));
-  await askDuring(old[Symbol.asyncDispose]());
-  await ask();
-  t.same([...answers], [(await client.get(services, 'kubernetes', { namespace: 'default' })).spec?.clusterIP]);
-  t.equal((await slice()).metadata.uid, metadata.uid);
-});
+await t.test(
+  'a successor takes over the port and the slice, and every query is answered without a retry',
+  slow,
+  async (t) => {
+    const port = await freePort();
+    const shared = { addresses: [{ host: '127.0.0.1', port }], reusePort: true };
+    await using old = await startServer(shared);
+    const slice = async () => await client.get(endpointSlices, 'kube-dns-127-0-0-1', { namespace: 'kube-system' });
+    const { metadata } = await eventually(slice);
+    const answers = new Set<string>();
+    const ask = async (): Promise<void> => {
+      // The kernel drops what arrives between a socket's last read and its close. The event loop reads between a timer and that close.
+      await delay(0);
+      // A new client has a new source port, which the kernel may assign to either server.
+      const resolver = clientOf(port);
+      answers.add(String(await resolver.resolve4('kubernetes.default.svc.cluster.local').catch(String)));
+    };
+    const askDuring = async <T>(work: PromiseLike<T>): Promise<T> => {
+      const state = { isDone: false };
+      const done = Promise.resolve(work).finally(() => (state.isDone = true));
+      while (!state.isDone) await ask();
+      return await done;
+    };
+    await using _successor = await askDuring(startServer(shared));
+    await askDuring(eventually(async () => (await slice()).metadata.resourceVersion !== metadata.resourceVersion));
+    await askDuring(old[Symbol.asyncDispose]());
+    await ask();
+    t.same([...answers], [(await client.get(services, 'kubernetes', { namespace: 'default' })).spec?.clusterIP]);
+    t.equal((await slice()).metadata.uid, metadata.uid);
+  },
+);
 
 await t.test(
   'the server follows the cluster, publishes its Service, and keeps answering without an API server',

@@ -3,25 +3,27 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import { settle } from '@naru/testkit';
+import { waitUntilReady } from '../src/daemon/follow-cluster.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { runNaru } from './run-command.ts';
 
-const RESPONSE_MS = 150;
-
 await t.test('the wait for a slow cluster polls less often, and reuses its connection to the store', async (t) => {
   const cwd = t.testdir();
-  const stop = new AbortController();
-  const checks: { readonly socket: Socket; readonly atMs: number }[] = [];
-  await using slow = createServer(({ url, socket }, response) => {
-    if (url !== '/readyz' && checks.push({ socket, atMs: performance.now() }) === 2) stop.abort();
-    setTimeout(() => response.writeHead(503).end(), RESPONSE_MS);
+  const responseTimesMs = [10, 150, 2000];
+  const sockets = new Set<Socket>();
+  let nowMs = 0;
+  await using slow = createServer(({ socket }, response) => {
+    sockets.add(socket);
+    nowMs += responseTimesMs.shift() ?? 0;
+    response.writeHead(503).end();
   }).listen(0, '127.0.0.1');
   slow.keepAliveTimeout = 60_000;
   await once(slow, 'listening');
   const server = `http://127.0.0.1:${(slow.address() as AddressInfo).port}`;
-  const dir = join(cwd, 'pki');
+  const pki = join(cwd, 'pki');
   await ensureClusterPki({
-    dir,
+    dir: pki,
     kubeconfigDir: cwd,
     server,
     apiserverHosts: ['localhost'],
@@ -29,11 +31,21 @@ await t.test('the wait for a slow cluster polls less often, and reuses its conne
     nodes: [],
   });
 
-  const argv = ['watch', `--server=${server}`, `--endpoints=${server}`, `--pki-dir=${dir}`];
-  t.match(await runNaru(argv, { cwd, signal: stop.signal }), { status: 0 });
-  const [first = NaN, second = NaN] = checks.map(({ atMs }) => atMs);
-  t.ok(second - first > 5 * RESPONSE_MS, 'the pause grows with the duration of a check');
-  t.equal(new Set(checks.map(({ socket }) => socket)).size, 1, 'both checks use one connection');
+  const stop = new AbortController();
+  const pausesMs: number[] = [];
+  const sleep = async (ms: number): Promise<void> => {
+    pausesMs.push(ms);
+    if (responseTimesMs.length === 0) stop.abort();
+    await settle();
+  };
+  await waitUntilReady(
+    { server, storeEndpoints: [server], pki },
+    { processes: [{ name: 'kv-1', role: 'kv', healthUrl: `${server}/health` }], nodes: 0 },
+    { print: () => undefined, signal: stop.signal },
+    { monotonic: () => nowMs, sleep },
+  );
+  t.same(pausesMs, [250, 750, 5000], 'the pause is five times the duration of a check, within bounds');
+  t.equal(sockets.size, 1, 'all checks use one connection');
 });
 
 await t.test('naru watch refuses an address that is not a URL', async (t) => {

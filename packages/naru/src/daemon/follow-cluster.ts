@@ -1,6 +1,5 @@
 /** Observes a cluster from outside its supervisor: `naru watch`, and the wait until a Compose cluster can run pods. */
-import { setTimeout as delay } from 'node:timers/promises';
-import { HealthServer, parseHostPort, silentLogger } from '@naru/component';
+import { HealthServer, parseHostPort, silentLogger, systemClock, type Clock } from '@naru/component';
 import type { CommandContext } from '../base/terminal.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import type { ClusterEndpoints } from '../store/cluster-access.ts';
@@ -63,12 +62,14 @@ async function missingNodes(probe: HealthProbe, nodes: number): Promise<Omit<Mis
   return { required: nodes === 0 || (await probe.admitsPods()) ? [] : ['the default ServiceAccount'] };
 }
 
-async function waitUntilReady(
+/** Resolves when the cluster is ready, or the signal aborts. */
+export async function waitUntilReady(
   endpoints: ClusterEndpoints,
   readiness: Readiness,
   { print, signal }: { readonly print: (line: string) => void; readonly signal: AbortSignal },
+  clock: Pick<Clock, 'monotonic' | 'sleep'> = systemClock,
 ): Promise<void> {
-  let since = performance.now();
+  let since = clock.monotonic();
   let said = '';
   let explained = '';
   let servingSince: number | undefined;
@@ -80,27 +81,27 @@ async function waitUntilReady(
     return probe === undefined ? { required: ['the certificates'], members: [] } : await findMissing(probe, readiness);
   };
   while (!signal.aborted) {
-    const startedMs = performance.now();
+    const startedMs = clock.monotonic();
     const { required, members, reasons = [] } = await check();
     if (required.length === 0) {
       if (members.length === 0) return;
-      servingSince ??= performance.now();
-      if (performance.now() - servingSince > MEMBER_GRACE_MS) return readiness.onDegraded?.(members);
+      servingSince ??= clock.monotonic();
+      if (clock.monotonic() - servingSince > MEMBER_GRACE_MS) return readiness.onDegraded?.(members);
     }
     const text = `waiting for ${[...members, ...required].join(', ')}`;
-    if (performance.now() - since > REPORT_AFTER_MS && text !== said) {
+    if (clock.monotonic() - since > REPORT_AFTER_MS && text !== said) {
       print(text);
       said = text;
-      since = performance.now();
+      since = clock.monotonic();
     }
     const explanation = reasons.map((each) => `  ${each}`).join('\n');
-    if (performance.now() - since > EXPLAIN_AFTER_MS && explanation !== '' && explanation !== explained) {
+    if (clock.monotonic() - since > EXPLAIN_AFTER_MS && explanation !== '' && explanation !== explained) {
       print(explanation);
       explained = explanation;
-      since = performance.now();
+      since = clock.monotonic();
     }
-    const pauseMs = Math.max(PAUSE_MS_MIN, Math.min(PAUSE_FACTOR * (performance.now() - startedMs), PAUSE_MS_MAX));
-    await delay(pauseMs, undefined, { signal }).catch(() => undefined);
+    const pauseMs = Math.max(PAUSE_MS_MIN, Math.min(PAUSE_FACTOR * (clock.monotonic() - startedMs), PAUSE_MS_MAX));
+    await clock.sleep(pauseMs, { signal }).catch(() => undefined);
   }
 }
 

@@ -1,10 +1,11 @@
-/** Long work beside other requests. The tests make its steps slow, and count them. */
+// Long work beside other requests. The tests make its steps look slow, and count them. They replace the process's time and singletons.
+import { EventEmitter, once } from 'node:events';
 import t, { type Test } from '@naru/testkit/tap';
-import { eventually, settle } from '@naru/testkit';
-import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
-import { customResourceDefinitionStrategy } from '../src/registry/strategies/apiextensions/custom-resource-definition.ts';
-import type { Strategy } from '../src/registry/strategy.ts';
-import { ApiFixture, startVirtualStore } from './api-fixture.ts';
+import { settle } from '@naru/testkit';
+import { protobufCodec } from '../../src/protobuf/protobuf-codec.ts';
+import { customResourceDefinitionStrategy } from '../../src/registry/strategies/apiextensions/custom-resource-definition.ts';
+import type { Strategy } from '../../src/registry/strategy.ts';
+import { ApiFixture, startVirtualStore } from '../api-fixture.ts';
 
 const OBJECTS = 600;
 const MAPS = '/api/v1/namespaces/default/configmaps';
@@ -20,14 +21,16 @@ for (let i = 0; i < OBJECTS; i += 50)
     ),
   );
 
-const block = (ms: number): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+/** The time that the server's slices are measured in. Only the slow steps advance it. */
+let nowMs = performance.now();
+performance.now = () => nowMs;
 
-function countEncodings(test: Test, eachMs: number): { count: number } {
-  const counter = { count: 0 };
+function countEncodings(test: Test, eachMs: number): EventEmitter & { count: number } {
+  const counter = Object.assign(new EventEmitter(), { count: 0 });
   const encode = protobufCodec.encodeMessage.bind(protobufCodec);
   protobufCodec.encodeMessage = (object) => {
-    if (object['kind'] === 'ConfigMap') counter.count++;
-    block(eachMs);
+    if (object['kind'] === 'ConfigMap') counter.emit('count', ++counter.count);
+    nowMs += eachMs;
     return encode(object);
   };
   test.teardown(() => void (protobufCodec.encodeMessage = encode));
@@ -46,7 +49,7 @@ for (const [what, path] of [
         .on('error', () => undefined)
         .end(),
     );
-    await eventually(() => encoded.count > 0);
+    await once(encoded, 'count');
     const lease = await api.request('POST', '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases', {
       body: { metadata: { generateName: 'leader-' } },
     });
@@ -83,7 +86,7 @@ await t.test(
     const pass = (): void => {
       passes.most = Math.max(passes.most, ++passes.inThisTurn);
       passes.all++;
-      block(25);
+      nowMs += 25;
     };
     const slowed: Strategy = {
       applyDefaults(object) {
