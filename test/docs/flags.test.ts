@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { componentMain, runProgram } from '@naru/testkit';
 import { components } from '@naru/bundler';
 import { commandHelp, commands, usage } from '../../packages/naru/src/cli/dispatch.ts';
@@ -17,6 +18,7 @@ const upstreamFlags: Readonly<Record<string, readonly string[]>> = {
 
 await t.test(
   "each component accepts envtest's and kubeadm's flags, and exits with status 2 for an unknown flag",
+  slow,
   async (t) => {
     for (const component of components) {
       // The first unknown flag is reported, and nothing starts.
@@ -29,7 +31,7 @@ await t.test(
   },
 );
 
-await t.test('docs/reference/flags.md matches the --help of the components', async (t) => {
+await t.test('docs/reference/flags.md matches the --help of the components', slow, async (t) => {
   t.equal(await readFile(flagsDocPath, 'utf8'), await flagsDoc(), 'to update it: npm run docs');
 });
 

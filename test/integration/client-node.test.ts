@@ -17,6 +17,7 @@ import {
   type V1ConfigMap,
 } from '@kubernetes/client-node';
 import t from '@naru/testkit/tap';
+import { scaled } from '@naru/testkit/scale';
 import { startCluster } from '@naru/naru';
 import { eventually } from '@naru/testkit';
 
@@ -136,7 +137,7 @@ await t.test('an informer misses no change while its connection is cut repeatedl
     if (!stopped) setImmediate(() => void informer.start().catch(() => undefined));
   });
   await informer.start();
-  const ROUNDS = 120;
+  const ROUNDS = scaled(120, 15);
   for (let n = 1; n <= ROUNDS; n++) {
     const name = `informed-${n % 5}`;
     const body = { metadata: { name, labels: { set: 'informed' } }, data: { n: String(n) } };

@@ -1,6 +1,7 @@
 // The garbage collector and the real API server, against a model that has no graph and no memory: it looks only at the objects.
 import assert from 'node:assert/strict';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { isBeingDeleted, hasFinalizer, secrets, type OwnerReference, type Stored } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { start } from '@naru/embedded';
@@ -124,6 +125,6 @@ await t.test(
         }
       },
     );
-    await t.resolves(fc.assert(property, { seed: 1, numRuns: 30, endOnFailure: true }));
+    await t.resolves(fc.assert(property, { ...propertyRuns(30), endOnFailure: true }));
   },
 );

@@ -4,13 +4,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { opensslAuthority, opensslCertificate } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { IngressFixture, rule } from '../../packages/ingress/test/ingress-fixture.ts';
 import { ensureKubectl } from '../../scripts/programs.ts';
 
 const run = promisify(execFile);
 const kubectl = await ensureKubectl();
 
-await t.test('kubectl verifies hosts of the ingress that have RSA, ECDSA and Ed25519 keys', async (t) => {
+await t.test('kubectl verifies hosts of the ingress that have RSA, ECDSA and Ed25519 keys', slow, async (t) => {
   const root = opensslAuthority({ name: 'root', type: 'RSA' });
   const intermediate = opensslAuthority({ name: 'intermediate', type: 'P-384' }, root);
   const dir = t.testdir({ 'ca.crt': root.cert, kubeconfig: '' });

@@ -1,5 +1,6 @@
 // The small comparisons with upstream's recorded answers. They share a file to load the API server once.
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { allocationComparison } from '../interop/allocation/allocation-comparison.ts';
 import { replay } from '../interop/comparison.ts';
 import { admissionComparison } from '../interop/differential/admission-comparison.ts';
@@ -10,32 +11,33 @@ import { manifestsComparison } from '../interop/differential/manifests-compariso
 import { ingressComparison } from '../interop/ingress/ingress-comparison.ts';
 import { formatRecording, parseRecording } from '../interop/recording.ts';
 
-await t.test('webhooks and policies see the requests recorded from kube-apiserver 1.34', async (t) => {
+await t.test('webhooks and policies see the requests recorded from kube-apiserver 1.34', slow, async (t) => {
   await replay(t, admissionComparison);
 });
 
-await t.test('custom resources are converted and stored as recorded from kube-apiserver 1.34', async (t) => {
+await t.test('custom resources are converted and stored as recorded from kube-apiserver 1.34', slow, async (t) => {
   await replay(t, crdStorageComparison);
 });
 
-await t.test('CRD rules are type-checked as recorded from kube-apiserver 1.34', async (t) => {
+await t.test('CRD rules are type-checked as recorded from kube-apiserver 1.34', slow, async (t) => {
   await replay(t, celTypesComparison);
 });
 
-await t.test('devices are allocated as recorded from kube-scheduler 1.34', async (t) => {
+await t.test('devices are allocated as recorded from kube-scheduler 1.34', slow, async (t) => {
   await replay(t, allocationComparison);
 });
 
-await t.test('the cost of CRD rules is estimated as recorded from kube-apiserver 1.34', async (t) => {
+await t.test('the cost of CRD rules is estimated as recorded from kube-apiserver 1.34', slow, async (t) => {
   await replay(t, celCostsComparison());
 });
 
-await t.test("a test cluster's apply() reads manifests as recorded from kubectl 1.34", async (t) => {
+await t.test("a test cluster's apply() reads manifests as recorded from kubectl 1.34", slow, async (t) => {
   await replay(t, manifestsComparison);
 });
 
 await t.test(
   'the ingress forwards as recorded from nginx and HAProxy, except for the listed differences',
+  slow,
   async (t) => {
     await replay(t, ingressComparison);
   },

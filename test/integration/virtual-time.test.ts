@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { BatchV1Api, CoreV1Api, KubeConfig, makeInformer } from '@kubernetes/client-node';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { startCluster, type ClusterObject } from '@naru/naru';
 import { eventually } from '@naru/testkit';
 
@@ -39,7 +40,7 @@ await t.test('invalid arguments are refused', async (t) => {
   await t.rejects(cluster.advance('1s'), /nextTimer\(\) must return milliseconds/u);
 });
 
-await t.test('an informer sees each run of a CronJob, without an error or a relist', async (t) => {
+await t.test('an informer sees each run of a CronJob, without an error or a relist', slow, async (t) => {
   const batch = config.makeApiClient(BatchV1Api);
   let lists = 0;
   const informer = makeInformer(config, `/apis/batch/v1/namespaces/${namespace}/jobs`, async () => {

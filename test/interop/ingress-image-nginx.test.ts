@@ -1,6 +1,7 @@
 // The version in the images of Compose, with more runs of the properties.
+import { multiplyScale } from '@naru/testkit/scale';
 import { ensureImageProxy } from '../../scripts/programs.ts';
 import { testThrough } from '../integration/native-proxies/run.ts';
 
-process.env['RUNS'] ??= '100';
+multiplyScale(6);
 await testThrough('nginx', await ensureImageProxy('nginx'));

@@ -1,5 +1,5 @@
 // Sends each signal, or deletes the data directory, at a random moment of each command that starts or stops processes.
-// NARU_SEED selects other moments, and NARU_CASES is a regular expression for the cases' titles.
+// --seed selects other moments, and NARU_CASES is a regular expression for the cases' titles.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, ProcessCluster, SeededRandom } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { testSeed } from '@naru/testkit/scale';
 import { signalProcess } from '../../packages/naru/src/process/process-table.ts';
 import { processesOf, runStubbornPod } from '../e2e/life-cycle/leftovers.ts';
 
@@ -17,7 +18,7 @@ const faults = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGKILL', 'deletion']
 type Command = (typeof commands)[number];
 type Fault = (typeof faults)[number];
 
-const random = new SeededRandom(Number(process.env['NARU_SEED'] ?? 1));
+const random = new SeededRandom(testSeed);
 const selected = new RegExp(process.env['NARU_CASES'] ?? '', 'u');
 const scratch = t.testdir();
 const [backup, TMPDIR] = [join(scratch, 'backup.tar'), join(scratch, 'tmp')];

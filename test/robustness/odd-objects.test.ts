@@ -1,22 +1,18 @@
 // Whatever objects the API accepts, the control plane keeps running, serves a healthy application and becomes idle.
-// Runs two fixed seeds and a random one; SEEDS=FIRST-LAST runs others.
-import { randomInt } from 'node:crypto';
+// Runs two fixed seeds and a random one, or more at a larger scale.
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import t from '@naru/testkit/tap';
+import { withRandomSeeds } from '@naru/testkit/scale';
 import { deployments, endpointSlices, namespaces, nodes, pods, services, type KubeObject, type Node } from '@naru/api';
 import { eventually, selfSignedCertificate } from '@naru/testkit';
 import { nodeSample, runningStatus } from './odd-objects/application-data.ts';
 import { startControlPlane } from './odd-objects/control-plane.ts';
 import { objectOf, OddApplication } from './odd-objects/odd-application.ts';
 
-const [first, last = first] = process.env['SEEDS']?.split('-').map(Number) ?? [];
-const allSeeds =
-  first === undefined || last === undefined
-    ? [1, 2, randomInt(3, 2 ** 31)]
-    : Array.from({ length: last - first + 1 }, (_, i) => first + i);
+const allSeeds = withRandomSeeds(2, 1);
 /** Applications that exist at the same time. */
 const BATCH = 8;
 /** At rest, a window has no more requests and CPU time than this. A busy machine only lowers both. */

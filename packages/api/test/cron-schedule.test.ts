@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { parseDuration } from '@naru/component';
 import { CronScheduleError, parseCronSchedule } from '../src/cron-schedule.ts';
 
@@ -80,7 +81,7 @@ await t.test('the next time is the first that matches, in any zone', (t) => {
       const between = ms + Math.floor((next - ms) / 2);
       return next > ms && schedule.next(between) === next && schedule.next(next - 1) === next;
     }),
-    { numRuns: 200, seed: 1 },
+    propertyRuns(200),
   );
   t.end();
 });

@@ -1,6 +1,7 @@
 import { cloneJson, equalJson, semanticDeepEqual, shareJson } from '@naru/api';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 
 await t.test('equalJson compares JSON values, and semanticDeepEqual compares API semantics', (t) => {
   const table: readonly (readonly [unknown, unknown, { readonly json: boolean; readonly semantic: boolean }])[] = [
@@ -57,7 +58,7 @@ await t.test('shareJson keeps the value, and takes its equal parts from the mode
   }));
   fc.assert(
     fc.property(json, json, (value, model) => equalJson(shareJson(cloneJson(value), model), value)),
-    { numRuns: 500 },
+    propertyRuns(500),
   );
   const model = { same: [{ a: 1 }], other: [{ a: 1 }, 1] };
   const shared = shareJson({ same: [{ a: 1 }], other: [{ a: 1 }, 2] }, model);

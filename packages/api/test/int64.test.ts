@@ -1,6 +1,7 @@
 import { cloneJson, equalJson, isJsonObject, parseJson, semanticDeepEqual } from '@naru/api';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 
 await t.test('every int64 keeps its digits, wherever it is in the text', (t) => {
   const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
@@ -11,7 +12,7 @@ await t.test('every int64 keeps its digits, wherever it is in the text', (t) => 
         if (JSON.stringify(cloneJson(parseJson(text))) !== text) return false;
       return JSON.stringify(parseJson(`[\n${' '.repeat(key.length)}${integer} ]`)) === `[${integer}]`;
     }),
-    { seed: 1, numRuns: 2000 },
+    propertyRuns(2000),
   );
   t.end();
 });

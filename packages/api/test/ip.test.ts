@@ -1,6 +1,7 @@
 import { isIP, SocketAddress } from 'node:net';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { cidrContains, cidrCovers, formatCidr, formatIp, maskedCidr, parseCidr, parseIp } from '../src/index.ts';
 
 const canonical = (text: string): string | undefined => {
@@ -57,7 +58,7 @@ await t.test("IP parsing and formatting agree with Node's", async (t) => {
       const again = parseIp(formatIp(ip));
       return again?.number === ip.number && (ip.family === 4 || isSame(address, formatIp(ip)));
     }),
-    { seed: 11, numRuns: 2000 },
+    propertyRuns(2000),
   );
   t.pass();
 });

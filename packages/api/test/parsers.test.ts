@@ -1,5 +1,6 @@
 // Property tests of the parsers for user input: they throw only their own errors, and parse formatted values back.
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import fc from 'fast-check';
 import {
   escapeFieldValue,
@@ -13,7 +14,7 @@ import {
   QuantityError,
 } from '@naru/api';
 
-const run = { seed: 1, numRuns: 2000 } as const;
+const run = propertyRuns(2000);
 /** Text of the characters that mean something to a parser, and a few others. */
 const textOf = (characters: string): fc.Arbitrary<string> =>
   fc.array(fc.constantFrom(...characters.split('')), { maxLength: 24 }).map((each) => each.join(''));
@@ -49,7 +50,7 @@ await t.test('a quoted path finds any field', (t) => {
       const object = names.reduceRight<unknown>((inner, name) => Object.fromEntries([[name, inner]]), value);
       t.strictSame(findJsonPath(object, parseJsonPath(path)), [value], path);
     }),
-    { ...run, numRuns: 300 },
+    propertyRuns(300),
   );
   t.end();
 });
@@ -63,7 +64,7 @@ await t.test('a field selector matches the value that was escaped for it', (t) =
         { field: 'b', value: other },
       ]);
     }),
-    { ...run, numRuns: 300 },
+    propertyRuns(300),
   );
   t.end();
 });

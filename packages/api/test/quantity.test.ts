@@ -1,6 +1,7 @@
 import { canonicalQuantity, newMilliQuantity, newQuantity, parseQuantity, Quantity } from '@naru/api';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 
 await t.test("quantities have upstream's canonical form", (t) => {
   const table: readonly (readonly [string | number, string])[] = [
@@ -103,7 +104,7 @@ await t.test('the canonical form preserves the value, and is stable when parsed 
         new Quantity(a.nanos).equals(a)
       );
     }),
-    { seed: 1, numRuns: 2000 },
+    propertyRuns(2000),
   );
   t.end();
 });

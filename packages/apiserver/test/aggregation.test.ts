@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { formatFieldError } from '@naru/api';
 import t, { containing } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { alternativeNames, CertificateSigner, DynamicTls, selfSign } from '@naru/component';
 import { eventually, runProgram, selfSignedCertificate } from '@naru/testkit';
 import { apiServiceStrategy } from '../src/registry/strategies/apiregistration/api-service.ts';
@@ -373,6 +374,7 @@ await t.test('the Available condition gives the reason for an outage', async (t)
 
 await t.test(
   'an API server that alone cannot reach the extension reports it once, and the others serve it',
+  slow,
   async (t) => {
     const refused = (): number => seen.filter(({ peer }) => peer === 'cut-off').length;
     const certificate = new DynamicTls(await selfSignedCertificate('cut-off'));
@@ -514,7 +516,7 @@ await t.test('discovery and OpenAPI include the extension API', async (t) => {
   t.ok(v2.definitions['com.example.zoo.v1.Animal']);
 });
 
-await t.test('kubectl works with an extension API', async (t) => {
+await t.test('kubectl works with an extension API', slow, async (t) => {
   const proxy = await startProxy(api.url);
   const home = await mkdtemp(join(tmpdir(), 'naru-kubectl-'));
   t.teardown(async () => {

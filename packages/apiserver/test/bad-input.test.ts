@@ -1,6 +1,7 @@
 /** Invalid requests are rejected with upstream's code, reason and message, and never hang or crash the server. */
 import { once } from 'node:events';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { componentMain, runProgram, settle } from '@naru/testkit';
 import { ApiFixture, startVirtualStore, type RequestOptions } from './api-fixture.ts';
 
@@ -519,7 +520,7 @@ await t.test('the server survives non-HTTP bytes and truncated bodies', async (t
   t.equal((await api.request('GET', '/readyz')).text, 'ok');
 });
 
-await t.test('a bad flag ends the process with status 2 and the flag’s name', async (t) => {
+await t.test('a bad flag ends the process with status 2 and the flag’s name', slow, async (t) => {
   const main = componentMain('apiserver');
   const flags: readonly (readonly [readonly string[], RegExp])[] = [
     [['--nonsense'], /unknown flag: --nonsense/u],

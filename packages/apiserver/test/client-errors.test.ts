@@ -6,6 +6,7 @@ import { connect as connectTls } from 'node:tls';
 import { handleClientError, systemClock } from '@naru/component';
 import { selfSignedCertificate } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { ApiFixture, etcdClientOf, startStore, startVirtualStore } from './api-fixture.ts';
 
 await t.test('a malformed request gets 400, and a connection that times out is closed silently', async (t) => {
@@ -35,7 +36,7 @@ await t.test('a malformed request gets 400, and a connection that times out is c
   ]);
 });
 
-await t.test('a large request that arrives while a large response drains is answered', async (t) => {
+await t.test('a large request that arrives while a large response drains is answered', slow, async (t) => {
   const certificate = await selfSignedCertificate('api', ['localhost']);
   await using store = await startStore();
   await using etcd = etcdClientOf(store);

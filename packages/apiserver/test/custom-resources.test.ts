@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { runProgram, settle } from '@naru/testkit';
 import { ApiFixture, startStore, startVirtualStore, type Answer } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';
@@ -340,7 +341,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
   });
 });
 
-await t.test('kubectl works with custom resources', async (t) => {
+await t.test('kubectl works with custom resources', slow, async (t) => {
   await using store = await startStore();
   await using api = await ApiFixture.start(store);
   const proxy = await startProxy(api.url);

@@ -6,6 +6,7 @@ import type { Header } from '@naru/component/http2';
 import { RawHttp2Client, selfSignedCertificate } from '@naru/testkit';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { ApiFixture, startStore } from './api-fixture.ts';
 
 await using store = await startStore();
@@ -111,8 +112,7 @@ await t.test('any request gets the same answer over HTTP/1.1 and HTTP/2', async 
     kinds.add(first.split(' ')[0] ?? '');
   };
   await fc.assert(fc.asyncProperty(request, isSame), {
-    seed: Number(process.env['SEED'] ?? 1),
-    numRuns: Number(process.env['RUNS'] ?? 30),
+    ...propertyRuns(30, 30),
     examples: [
       // The first of two authorization fields counts. Few generated requests have an invalid one there.
       [{ target: review, fields: [['authorization', 'Bearer unknown'], admin] }],

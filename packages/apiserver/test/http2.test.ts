@@ -14,6 +14,7 @@ import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { DynamicTls } from '@naru/component';
 import { eventually, TestAuthority } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { ApiFixture, startStore } from './api-fixture.ts';
 import { answerOf, closeOf, type Http2Answer } from './http2-client.ts';
 import { reactionTo, violations } from './http2-violations.ts';
@@ -155,7 +156,7 @@ await t.test('a canceled watch is released', async (t) => {
   });
 });
 
-await t.test('unread watches and lists do not hold up the other streams of their connection', async (t) => {
+await t.test('unread watches and lists do not hold up the other streams of their connection', slow, async (t) => {
   const session = await open(t);
   session.setLocalWindowSize(2 ** 30);
   const data = { text: 'x'.repeat(1_000_000) };

@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { runProgram } from '@naru/testkit';
 import { ApiFixture, startStore } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';
@@ -26,7 +27,7 @@ spec:
         - {name: web, image: "web:1", ports: [{containerPort: 8080}]}
 `;
 
-await t.test('kubectl works unmodified', async (t) => {
+await t.test('kubectl works unmodified', slow, async (t) => {
   await using store = await startStore();
   await using api = await ApiFixture.start(store);
   const proxy = await startProxy(api.url);

@@ -1,6 +1,7 @@
 /** Limits on the size, depth and duration of requests, and the shutdown delay. */
 import { text as textOf } from 'node:stream/consumers';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { settle } from '@naru/testkit';
 import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 
@@ -97,7 +98,7 @@ await t.test('a request that exceeds its timeout gets 504', async (t) => {
   t.match(await events, /^(?:\{"type":"ADDED",.*\n)+$/u, 'the watch ends without an error event');
 });
 
-await t.test('the deletion of a collection stops when its request ends, and a retry completes it', async (t) => {
+await t.test('the deletion of a collection stops when its request ends, and a retry completes it', slow, async (t) => {
   const many = `${configMaps}?labelSelector=many`;
   for (let i = 0; i < 400; i++)
     await api.request('POST', configMaps, { body: { metadata: { name: `many-${i}`, labels: { many: '' } } } });
@@ -132,7 +133,7 @@ await t.test('during the shutdown delay, readiness fails and requests are still 
   await t.rejects(fetch(api.url), { cause: { code: 'ECONNREFUSED' } });
 });
 
-await t.test("a list with more invalid items than V8's argument limit is reported as invalid", async (t) => {
+await t.test("a list with more invalid items than V8's argument limit is reported as invalid", slow, async (t) => {
   const spec = { containers: [{ name: 'a', image: 'a', env: Array.from({ length: 150_000 }, () => ({})) }] };
   const pod = { metadata: { name: 'a' }, spec };
   const { status, body } = await api.request('POST', '/api/v1/namespaces/default/pods', { body: pod });

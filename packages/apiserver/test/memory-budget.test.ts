@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream';
 import { configMaps, endpointSlices, isForbidden, leases, pods, volumeAttachments } from '@naru/api';
 import type { Connect } from '@naru/component';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import type { ApiserverStartOptions } from '../src/index.ts';
 import { MemoryBudget } from '../src/registry/memory-budget.ts';
 import type { BudgetWrite } from '../src/registry/write-class.ts';
@@ -210,7 +211,7 @@ await t.test('far above its budget, a cluster evicts pods, and reports a name th
   t.type((await api.request('GET', `${NS}/pods/first`)).body.metadata['deletionTimestamp'], 'string');
 });
 
-await t.test('updates of a large object do not accumulate in the store or the watch cache', async (t) => {
+await t.test('updates of a large object do not accumulate in the store or the watch cache', slow, async (t) => {
   await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store, { memoryBudgetBytes: 8 * MIB });
   await using client = etcdClientOf(store);

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t, { containing } from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import {
   apiVersionOf,
   builtInResources,
@@ -88,7 +89,7 @@ await t.test('every built-in kind is the same after JSON, protobuf, JSON', (t) =
       const object = { ...fields, kind, apiVersion };
       return isDeepStrictEqual(protobufCodec.decode(protobufCodec.encode(object)), object);
     });
-    fc.assert(property, { seed: 1, numRuns: 8 });
+    fc.assert(property, propertyRuns(8));
   }
   const spec = {
     group: 'a',
@@ -261,5 +262,5 @@ await t.test('managedFields are encoded alike whether they are parsed or left as
       .encode(parseWithRawFields(Buffer.from(JSON.stringify(object))))
       .equals(protobufCodec.encode(object));
   });
-  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 200 }));
+  t.doesNotThrow(() => fc.assert(property, propertyRuns(200)));
 });

@@ -23,6 +23,7 @@ import {
   type OpensslKeyOptions,
 } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { oidcAlgorithms } from '../src/authentication/oidc-authenticator.ts';
 import { apiserverFlags, start, toOptions } from '../src/index.ts';
 
@@ -144,29 +145,33 @@ function jwt(claims: object, alg: string, type: KeyType, keyName = ''): string {
   return `${input}.${sign(alg === 'EdDSA' ? null : `sha${alg.slice(2)}`, Buffer.from(input), key).toString('base64url')}`;
 }
 
-await t.test('serving and client certificates of every type work with TLS 1.2, TLS 1.3 and kubectl', async (t) => {
-  for (const [i, key] of keys.entries()) {
-    // Each renewal changes the type of the key.
-    const serving = issue(key);
-    file('tls.crt', serving.key + serving.chain);
-    file('tls.key', serving.chain + serving.key);
-    t.ok(await options.tls?.certificate.refresh());
-    const clientKey = keys.at(i - 1) ?? key;
-    const tls = withChain(issue(clientKey));
-    const name = `${key.type} server, ${clientKey.type} client`;
-    for (const version of ['TLSv1.2', 'TLSv1.3'] as const)
-      t.equal(
-        await whoAmI({ ...tls, minVersion: version, maxVersion: version }),
-        clientKey.type,
-        `${name}, ${version}`,
-      );
-    const access = { server: `https://127.0.0.1:${server.port}`, tls: { ...tls, ca: root.cert } };
-    const kubeconfig = file('kubeconfig', JSON.stringify(newKubeconfig({ cluster: 'c', user: 'u' }, access)));
-    const args = [`--kubeconfig=${kubeconfig}`, 'get', '--raw=/api/v1/namespaces'];
-    const { stdout } = await runProgram('kubectl', args, { env: { ...process.env, HOME: dir } });
-    t.match(stdout, /"NamespaceList"/u, `${name}, kubectl`);
-  }
-});
+await t.test(
+  'serving and client certificates of every type work with TLS 1.2, TLS 1.3 and kubectl',
+  slow,
+  async (t) => {
+    for (const [i, key] of keys.entries()) {
+      // Each renewal changes the type of the key.
+      const serving = issue(key);
+      file('tls.crt', serving.key + serving.chain);
+      file('tls.key', serving.chain + serving.key);
+      t.ok(await options.tls?.certificate.refresh());
+      const clientKey = keys.at(i - 1) ?? key;
+      const tls = withChain(issue(clientKey));
+      const name = `${key.type} server, ${clientKey.type} client`;
+      for (const version of ['TLSv1.2', 'TLSv1.3'] as const)
+        t.equal(
+          await whoAmI({ ...tls, minVersion: version, maxVersion: version }),
+          clientKey.type,
+          `${name}, ${version}`,
+        );
+      const access = { server: `https://127.0.0.1:${server.port}`, tls: { ...tls, ca: root.cert } };
+      const kubeconfig = file('kubeconfig', JSON.stringify(newKubeconfig({ cluster: 'c', user: 'u' }, access)));
+      const args = [`--kubeconfig=${kubeconfig}`, 'get', '--raw=/api/v1/namespaces'];
+      const { stdout } = await runProgram('kubectl', args, { env: { ...process.env, HOME: dir } });
+      t.match(stdout, /"NamespaceList"/u, `${name}, kubectl`);
+    }
+  },
+);
 
 await t.test('a renewed certificate is not served until its key of another type is written too', async (t) => {
   file('tls.crt', issue({ type: 'RSA' }).chain);
@@ -224,45 +229,49 @@ await t.test('ID tokens are accepted with every RSA and ECDSA algorithm, but not
   t.equal(await whoAmI(bearer(jwt(claims, 'ES256', 'P-384'))), 401, 'an algorithm for another curve');
 });
 
-await t.test('a CSR is created only if its signature is valid, and of an algorithm that Go verifies', async (t) => {
-  const requestOf = (type: KeyType, ...args: string[]): string =>
-    opensslRequest({ type, args, subject: '/CN=a' }).request;
-  const forged = (type: KeyType): string => {
-    const bytes = Buffer.from(requestOf(type).replaceAll(/-----[^-]+-----/gu, ''), 'base64');
-    // The common name is the only UTF8String.
-    bytes.write('b', bytes.indexOf('\u000C\u0001a') + 2);
-    return `-----BEGIN CERTIFICATE REQUEST-----\n${bytes.toString('base64')}\n-----END CERTIFICATE REQUEST-----\n`;
-  };
-  const pss = ['-sigopt', 'rsa_padding_mode:pss', '-sigopt', 'rsa_pss_saltlen:digest'];
-  const unimplemented = 'x509: cannot verify signature: algorithm unimplemented';
-  const cases: readonly (readonly [string, string?])[] = [
-    ...[...keyTypes, 'P-224' as const].map((type) => [requestOf(type)] as const),
-    ...['-sha1', '-sha384', '-sha512'].flatMap(
-      (hash) => [[requestOf('RSA', hash)], [requestOf('P-256', hash)]] as const,
-    ),
-    ...['-sha256', '-sha384', '-sha512'].map((hash) => [requestOf('RSA', hash, ...pss)] as const),
-    [requestOf('P-256', '-text')],
-    [forged('RSA'), 'crypto/rsa: verification error'],
-    [forged('P-256'), 'x509: ECDSA verification failure'],
-    [forged('Ed25519'), 'x509: Ed25519 verification failure'],
-    [requestOf('secp256k1'), 'x509: unsupported elliptic curve'],
-    [requestOf('Ed448'), unimplemented],
-    [requestOf('RSA', '-sha224'), unimplemented],
-    [admin.key + requestOf('P-256'), 'PEM block type must be CERTIFICATE REQUEST'],
-    [admin.cert.replaceAll('CERTIFICATE', 'CERTIFICATE REQUEST'), 'x509: malformed certificate request'],
-  ];
-  for (const [i, [pem, problem]] of cases.entries()) {
-    const spec = { request: btoa(pem), signerName: 'kubernetes.io/kube-apiserver-client', usages: ['client auth'] };
-    const path = '/apis/certificates.k8s.io/v1/certificatesigningrequests';
-    const answer = await call(path, withChain(admin), { metadata: { name: `r${i}` }, spec });
-    const causes = [{ field: 'spec.request', message: `Invalid value: "${spec.request}": ${problem}` }];
-    t.match(
-      answer,
-      problem === undefined ? { status: 201 } : { status: 422, body: { details: { causes } } },
-      `case ${i}`,
-    );
-  }
-});
+await t.test(
+  'a CSR is created only if its signature is valid, and of an algorithm that Go verifies',
+  slow,
+  async (t) => {
+    const requestOf = (type: KeyType, ...args: string[]): string =>
+      opensslRequest({ type, args, subject: '/CN=a' }).request;
+    const forged = (type: KeyType): string => {
+      const bytes = Buffer.from(requestOf(type).replaceAll(/-----[^-]+-----/gu, ''), 'base64');
+      // The common name is the only UTF8String.
+      bytes.write('b', bytes.indexOf('\u000C\u0001a') + 2);
+      return `-----BEGIN CERTIFICATE REQUEST-----\n${bytes.toString('base64')}\n-----END CERTIFICATE REQUEST-----\n`;
+    };
+    const pss = ['-sigopt', 'rsa_padding_mode:pss', '-sigopt', 'rsa_pss_saltlen:digest'];
+    const unimplemented = 'x509: cannot verify signature: algorithm unimplemented';
+    const cases: readonly (readonly [string, string?])[] = [
+      ...[...keyTypes, 'P-224' as const].map((type) => [requestOf(type)] as const),
+      ...['-sha1', '-sha384', '-sha512'].flatMap(
+        (hash) => [[requestOf('RSA', hash)], [requestOf('P-256', hash)]] as const,
+      ),
+      ...['-sha256', '-sha384', '-sha512'].map((hash) => [requestOf('RSA', hash, ...pss)] as const),
+      [requestOf('P-256', '-text')],
+      [forged('RSA'), 'crypto/rsa: verification error'],
+      [forged('P-256'), 'x509: ECDSA verification failure'],
+      [forged('Ed25519'), 'x509: Ed25519 verification failure'],
+      [requestOf('secp256k1'), 'x509: unsupported elliptic curve'],
+      [requestOf('Ed448'), unimplemented],
+      [requestOf('RSA', '-sha224'), unimplemented],
+      [admin.key + requestOf('P-256'), 'PEM block type must be CERTIFICATE REQUEST'],
+      [admin.cert.replaceAll('CERTIFICATE', 'CERTIFICATE REQUEST'), 'x509: malformed certificate request'],
+    ];
+    for (const [i, [pem, problem]] of cases.entries()) {
+      const spec = { request: btoa(pem), signerName: 'kubernetes.io/kube-apiserver-client', usages: ['client auth'] };
+      const path = '/apis/certificates.k8s.io/v1/certificatesigningrequests';
+      const answer = await call(path, withChain(admin), { metadata: { name: `r${i}` }, spec });
+      const causes = [{ field: 'spec.request', message: `Invalid value: "${spec.request}": ${problem}` }];
+      t.match(
+        answer,
+        problem === undefined ? { status: 201 } : { status: 422, body: { details: { causes } } },
+        `case ${i}`,
+      );
+    }
+  },
+);
 
 await t.test('every certificate of a client CA file is a trust anchor, and nothing above it is', async (t) => {
   const proxy = issue({ type: 'RSA' }, frontProxyCa);

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { patchTypes } from '@naru/api';
 import { decodeYaml } from '@naru/component/configuration';
 import { settle, VirtualClock } from '@naru/testkit';
@@ -57,7 +58,7 @@ await t.test('the pool bounds its workers and its queue, and stops idle workers'
   t.equal(pool.size, 0);
 });
 
-await t.test("a body that exceeds a worker's heap fails alone", async (t) => {
+await t.test("a body that exceeds a worker's heap fails alone", slow, async (t) => {
   await using pool = new YamlWorkerPool(new VirtualClock(), { workersMax: 1, heapMegabytesMax: 16 });
   const huge = pool.convert(Buffer.from(`[${'a,'.repeat(300_000)}]`), { signal });
   const next = pool.convert(Buffer.from('a: 1'), { signal });

@@ -1,5 +1,6 @@
 /** The cost of expressions. The tables are upstream's (cel-go and k8s.io/apiserver/pkg/cel/library tests). */
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import type { JsonSchema } from '@naru/api';
 import {
   type AccessReviewer,
@@ -290,7 +291,7 @@ await t.test('a CRD rule is refused only if upstream estimates too high a cost',
 const doublings = (count: number): string =>
   Array.from({ length: count }, (_, i) => `cel.bind(l${i + 1}, [l${i}, l${i}], `).join('');
 
-await t.test('every kind of loop and call stops at the cost limit', (t) => {
+await t.test('every kind of loop and call stops at the cost limit', slow, (t) => {
   // A budget lowers the limit. The outer list `o` is shorter by the same factor, so an iteration must still cost at least 500.
   const scale = 20;
   const limit = PER_CALL_COST_MAX / scale;

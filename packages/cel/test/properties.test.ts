@@ -2,8 +2,8 @@
 import { celEnvironment, CelError, compileCel, fromCel, toCel } from '@naru/cel';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns, scaled } from '@naru/testkit/scale';
 
-const run = { seed: 1, numRuns: 1000 } as const;
 const environment = celEnvironment(['self']);
 const self = toCel({ a: 1, list: [1, 2], text: 'x', map: { b: true } });
 const evaluate = (expression: string): unknown => fromCel(compileCel(environment, expression).evaluate({ self }));
@@ -27,10 +27,10 @@ await t.test('any text either evaluates or throws a CelError', (t) => {
         return error instanceof CelError || (error instanceof TypeError && /JSON|too large/u.test(error.message));
       }
     }),
-    { ...run, numRuns: 5000 },
+    propertyRuns(5000),
   );
   t.notOk(found.failed, `${JSON.stringify(found.counterexample)} ${String(found.errorInstance)}`);
-  t.ok(values > 50, `${values} of them have a value`);
+  t.ok(values > scaled(50), `${values} of them have a value`);
   t.end();
 });
 
@@ -62,7 +62,7 @@ await t.test('a literal evaluates to the value that it was written from', (t) =>
     fc.property(any, (value) => {
       t.strictSame(evaluate(literalOf(value)), value, literalOf(value));
     }),
-    { ...run, numRuns: 300 },
+    propertyRuns(300),
   );
   t.end();
 });
@@ -114,7 +114,7 @@ await t.test("operators follow CEL's precedence and associativity", (t) => {
   });
   fc.assert(
     fc.property(truth, ({ text, value }) => evaluate(text) === value),
-    { ...run, numRuns: 500 },
+    propertyRuns(500),
   );
   t.end();
 });

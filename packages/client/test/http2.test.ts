@@ -4,6 +4,7 @@ import { constants, createSecureServer, type Http2ServerRequest, type Http2Serve
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import t, { type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { pods } from '@naru/api';
 import { RestClient, type RestClientOptions } from '@naru/client';
 import { DynamicTls } from '@naru/component';
@@ -221,7 +222,7 @@ await t.test('the timeouts for headers and bookmarks apply to each stream', asyn
   await t.resolves(Array.fromAsync(watching.watch(pods, { allowWatchBookmarks: true })));
 });
 
-await t.test('pings keep an idle connection open, and a dead one is replaced', async (t) => {
+await t.test('pings keep an idle connection open, and a dead one is replaced', slow, async (t) => {
   const [server] = await start(t);
   const links: Socket[] = [];
   const proxy = createServer((front) => {

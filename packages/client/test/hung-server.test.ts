@@ -2,11 +2,12 @@ import { once } from 'node:events';
 import { createServer as createHttpsServer } from 'node:https';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { pods } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer, selfSignedCertificate, settle, VirtualClock } from '@naru/testkit';
 
-await t.test('a TLS handshake that hangs is hedged with a second connection, and then closed', async (t) => {
+await t.test('a TLS handshake that hangs is hedged with a second connection, and then closed', slow, async (t) => {
   const tls = await selfSignedCertificate('test', ['127.0.0.1']);
   const https = createHttpsServer(tls, (_request, response) => void response.end('ok'));
   const front = createServer().listen(0, '127.0.0.1');
@@ -27,7 +28,7 @@ await t.test('a TLS handshake that hangs is hedged with a second connection, and
   await t.resolves(hungClosed);
 });
 
-await t.test('a watch that misses its bookmarks ends without an error', async (t) => {
+await t.test('a watch that misses its bookmarks ends without an error', slow, async (t) => {
   await using server = new FakeApiServer();
   await using client = new RestClient({ server: await server.start(), bookmarkTimeoutMs: 200 });
   const options = { resourceVersion: '1', allowWatchBookmarks: true, timeoutSeconds: 300 };

@@ -2,6 +2,7 @@ import { Readable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { configMaps, parseJson } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer } from '@naru/testkit';
@@ -26,7 +27,7 @@ await t.test('incremental parsing of a list gives the same result as JSON.parse'
       return isDeepStrictEqual(await parseList(chunksOf(text, size), 10), parseJson(text));
     },
   );
-  await t.resolves(fc.assert(property, { seed: 1, numRuns: 200 }));
+  await t.resolves(fc.assert(property, propertyRuns(200)));
 });
 
 await t.test('a truncated list is an error', async (t) => {

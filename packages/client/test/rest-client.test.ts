@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { configMaps, isConflict, isGone, isNotFound, isStatusError, nodes, pods, type ConfigMap } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { FakeApiServer, TestAuthority, VirtualClock } from '@naru/testkit';
@@ -129,7 +130,7 @@ await t.test('calls reuse connections, including deletions with a body', async (
   t.equal(await count({ leavesFailingServer: true }), 5);
 });
 
-await t.test('a silent watch is dropped after its timeoutSeconds', async (t) => {
+await t.test('a silent watch is dropped after its timeoutSeconds', slow, async (t) => {
   await using server = new FakeApiServer();
   await using client = new RestClient({ server: await server.start(), watchGraceMs: 200 });
   await t.rejects(async () => {

@@ -3,6 +3,7 @@ import packet from 'dns-packet';
 import fc from 'fast-check';
 import { Registry } from 'prom-client';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { silentLogger, systemClock } from '@naru/component';
 import { AnswerCache } from '../src/answer-cache.ts';
 import { DnsMetrics } from '../src/metrics.ts';
@@ -10,9 +11,6 @@ import type { ClusterView } from '../src/plan/cluster-names.ts';
 import { Resolver } from '../src/resolver.ts';
 import { newQuery } from './exchange.ts';
 import { newService, newSlice, newView } from './fixtures.ts';
-
-const seed = Number(process.env['SEED'] ?? 1);
-const numRuns = Number(process.env['RUNS'] ?? 30);
 
 /** The Service `db` is headless, with this many endpoints. `web` is absent without an address. */
 function clusterOf({ endpoints, address }: { readonly endpoints: number; readonly address: string | undefined }) {
@@ -83,7 +81,7 @@ await t.test('cached and uncached responses and their metrics agree across chang
       assert.deepEqual(await cached.counts(), await uncached.counts());
     }
   });
-  await t.resolves(fc.assert(property, { seed, numRuns }));
+  await t.resolves(fc.assert(property, propertyRuns(30)));
 });
 
 await t.test('each order of the addresses is computed once, and every query is counted', async (t) => {

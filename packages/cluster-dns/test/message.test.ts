@@ -3,6 +3,7 @@ import assert from 'node:assert';
 import packet from 'dns-packet';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { readAnswer, TCP_BYTES, udpBytesMax, writeAnswer, type Answer } from '../src/message/answer.ts';
 import { HEADER_BYTES, readQuery, writeQuery } from '../src/message/query.ts';
 import { parseName, rcodes, recordTypes, type RecordData } from '../src/message/resource-record.ts';
@@ -100,7 +101,7 @@ await t.test('dns-packet decodes our responses to its queries', (t) => {
       assert.deepEqual(decoded.authorities, oracleRecords(answer.authorities));
       assert.deepEqual(decoded.additionals, [...oracleRecords(answer.additionals), edns]);
     }),
-    { seed: 1, numRuns: 300 },
+    propertyRuns(300),
   );
   t.end();
 });
@@ -118,7 +119,7 @@ await t.test('our queries match those of dns-packet, and we read its responses, 
       const known = all.filter((each) => ['A', 'AAAA', 'CNAME'].includes(each.data.type));
       assert.deepEqual(oracleRecords(read.answers), oracleRecords(known));
     }),
-    { seed: 1, numRuns: 300 },
+    propertyRuns(300),
   );
   t.end();
 });

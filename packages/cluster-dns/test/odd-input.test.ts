@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { pino } from 'pino';
 import { Registry } from 'prom-client';
 import t from '@naru/testkit/tap';
+import { propertyRuns, scaled } from '@naru/testkit/scale';
 import { endpointSlices, services, type EndpointSlice, type Service, type Stored } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { systemClock } from '@naru/component';
@@ -19,8 +20,6 @@ import { start } from '../src/server.ts';
 import { ask, dataOf, newQuery, rcodeOf, responseTo, startUpstream } from './exchange.ts';
 import { newService, newSlice, newView } from './fixtures.ts';
 
-const seed = Number(process.env['SEED'] ?? 1);
-const runs = Number(process.env['RUNS'] ?? 50);
 const zone = { domain: ['cluster', 'local'], ttl: 5 };
 const neighbour = newService('web', { clusterIP: '10.96.0.7', ports: [{ port: 80 }] });
 const neighbourQuery = newQuery('web.default.svc.cluster.local');
@@ -136,8 +135,8 @@ await t.test('whatever objects are stored, every name gets a well-formed answer'
       assert.deepEqual(dataOf(await resolve(neighbourQuery)), ['10.96.0.7']);
     },
   );
-  await fc.assert(property, { seed, numRuns: runs });
-  t.ok(records > 3.4 * runs, `${records} records were served`);
+  await fc.assert(property, propertyRuns(50));
+  t.ok(records > scaled(170), `${records} records were served`);
 });
 
 /** Changes to a few bytes, some of them to the values that start a compression pointer or end a name, and a cut. */
@@ -171,8 +170,8 @@ await t.test('whatever bytes a client sends, the answer is well-formed', async (
     await resolve(message, protocol);
     answered++;
   });
-  await fc.assert(property, { seed, numRuns: 20 * runs });
-  t.ok(answered > 7 * runs);
+  await fc.assert(property, propertyRuns(1000));
+  t.ok(answered > scaled(350));
   t.same(errors, []);
   t.same(dataOf(await resolve(neighbourQuery)), ['10.96.0.7']);
 });
@@ -207,6 +206,6 @@ await t.test('whatever an upstream resolver sends, the answer is well-formed, fr
     assert.deepEqual(errors, []);
     assert.deepEqual(dataOf(await resolve(neighbourQuery)), ['10.96.0.7']);
   });
-  await fc.assert(property, { seed, numRuns: 2 * runs });
+  await fc.assert(property, propertyRuns(100));
   t.ok([rcodes.noError, rcodes.nxDomain, rcodes.servFail, rcodes.refused].every((rcode) => seen.has(rcode)));
 });

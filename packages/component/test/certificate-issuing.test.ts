@@ -4,6 +4,7 @@ import { generateKeyPairSync, X509Certificate, type KeyObject } from 'node:crypt
 import * as x509 from '@peculiar/x509';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import {
   alternativeNames,
   CertificateSigner,
@@ -96,7 +97,7 @@ await t.test('key usages are encoded as the library does', async (t) => {
 
 await t.test('alternative names pass through a request into its certificate', async (t) => {
   const signer = await CertificateSigner.load(await selfSign({ ...template, isCa: true }));
-  const addresses = ['::', '::1', '1::', '::ffff:1.2.3.4', ...fc.sample(fc.ipV6(), { seed: 1, numRuns: 20 })];
+  const addresses = ['::', '::1', '1::', '::ffff:1.2.3.4', ...fc.sample(fc.ipV6(), propertyRuns(20))];
   const { cert } = newCertificate({ ...template, names: alternativeNames(addresses) });
   for (const address of addresses) t.equal(new X509Certificate(cert).checkIP(address), address);
   const lists: AlternativeName[][] = [

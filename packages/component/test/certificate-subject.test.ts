@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { signingRequestFor, TestAuthority, type SubjectFields } from '@naru/testkit';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { parseCertificateRequest, readSubject, type CertificateSubject } from '../src/index.ts';
 
 const authority = await TestAuthority.create('ca');
@@ -45,7 +46,7 @@ await t.test('a CSR and its certificate yield the same subject in every string e
     const { certified, requested } = await readBoth(subject);
     t.same(requested, certified);
   });
-  await fc.assert(property, { seed: 10, numRuns: 60 });
+  await fc.assert(property, propertyRuns(60));
 });
 
 await t.test('a malformed CSR is refused', async (t) => {

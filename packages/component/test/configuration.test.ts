@@ -1,6 +1,7 @@
 // Reading and writing configuration files. Values and errors of the YAML table are those of upstream's reader, gopkg.in/yaml.v2 2.4.0.
 import { isDeepStrictEqual } from 'node:util';
 import t from '@naru/testkit/tap';
+import { propertyRuns, slow } from '@naru/testkit/scale';
 import fc from 'fast-check';
 import {
   decodeConfiguration,
@@ -111,7 +112,7 @@ function countYamlSteps(run: () => void): number {
   return steps;
 }
 
-await t.test('YAML that exceeds a limit is rejected after a bounded number of steps', (t) => {
+await t.test('YAML that exceeds a limit is rejected after a bounded number of steps', slow, (t) => {
   const bomb = Array.from(
     { length: 12 },
     (_, i) =>
@@ -165,7 +166,7 @@ await t.test('ambiguous strings round-trip through YAML', (t) => {
     fc.property(text, (each) =>
       [each, { [each]: [each] }].every((value) => isDeepStrictEqual(decodeYaml(encodeYaml(value)).value, value)),
     ),
-    { seed: 1, numRuns: 1000 },
+    propertyRuns(1000),
   );
   t.equal(encodeYaml(['2001-01-01', '12:30', '\u2028', 1e21]), `- '2001-01-01'\n- '12:30'\n- "\\u2028"\n- 1.e+21\n`);
   t.end();
@@ -179,7 +180,7 @@ await t.test('any value round-trips through YAML', (t) => {
       t.strictSame(decodeYaml(encodeYaml(each)).value, each);
       t.strictSame(decodeYaml(JSON.stringify(each)).value, each, 'JSON is YAML');
     }),
-    { seed: 1, numRuns: 200 },
+    propertyRuns(200),
   );
   t.end();
 });
@@ -207,7 +208,7 @@ await t.test('CSV is read as Go reads it', (t) => {
       const quoted = rows.map((row) => row.map((each) => `"${each.replaceAll('"', '""')}"`).join()).join('\n');
       t.strictSame(fieldsOf(quoted), rows);
     }),
-    { seed: 1, numRuns: 200 },
+    propertyRuns(200),
   );
   t.end();
 });

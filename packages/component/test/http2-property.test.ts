@@ -2,13 +2,13 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from '@naru/testkit/tap';
+import { propertyRuns, scaled } from '@naru/testkit/scale';
 import fc from 'fast-check';
 import { frame, FrameSplitter, frameTypes, PREFACE, settingsFrame } from '../src/http2/frames.ts';
 import { HpackDecoder } from '../src/http2/hpack-decoder.ts';
 import { encodeHeaders } from '../src/http2/hpack-encoder.ts';
 import { Http2Connection } from '../src/http2/http2-connection.ts';
 
-const run = { seed: 1, numRuns: 3000 } as const;
 const bytes = fc.uint8Array({ maxLength: 64 }).map((each) => Buffer.from(each));
 
 await t.test('headers round-trip through HPACK', (t) => {
@@ -22,7 +22,7 @@ await t.test('headers round-trip through HPACK', (t) => {
         headers,
       );
     }),
-    { ...run, numRuns: 200 },
+    propertyRuns(200),
   );
   t.end();
 });
@@ -46,7 +46,7 @@ await t.test('frames are reassembled from chunks of any size', (t) => {
       }
       t.strictSame(received, sent);
     }),
-    { ...run, numRuns: 200 },
+    propertyRuns(200),
   );
   t.end();
 });
@@ -100,7 +100,7 @@ await t.test('arbitrary frames are served, or close the connection with an error
       else served++;
       return connection.closed === (isRefused ? 1 : 0);
     }),
-    { ...run, numRuns: 1000 },
+    propertyRuns(1000),
   );
-  t.ok(served > 100 && refused > 100, `${served} served, ${refused} refused`);
+  t.ok(Math.min(served, refused) > scaled(100), `${served} served, ${refused} refused`);
 });

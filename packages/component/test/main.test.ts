@@ -2,6 +2,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { eventually, freePort } from '@naru/testkit';
 
 const sleeper = join(import.meta.dirname, 'fixtures', 'sleeper.ts');
@@ -71,7 +72,7 @@ await t.test('a failing component exits with status 1, and logs the error once',
   t.equal(run.output.split('process failed').length - 1, 1);
 });
 
-await t.test('a process whose log cannot be written keeps serving, and exits on SIGTERM', async (t) => {
+await t.test('a process whose log cannot be written keeps serving, and exits on SIGTERM', slow, async (t) => {
   const port = await freePort();
   const full = openSync('/dev/full', 'w');
   const run = watch(spawn(process.execPath, [sleeper, `--port=${port}`], { stdio: ['ignore', full, 'pipe'] }));
@@ -82,14 +83,14 @@ await t.test('a process whose log cannot be written keeps serving, and exits on 
   t.equal(run.output, '');
 });
 
-await t.test('--help reports an invalid flag that precedes it', async (t) => {
+await t.test('--help reports an invalid flag that precedes it', slow, async (t) => {
   const [valid, invalid] = [start('--log-level=warn', '--help'), start('--log-level=loud', '--help')];
   t.strictSame(await Promise.all([valid.exit, invalid.exit]), [0, 2]);
   t.match(valid.output, /^Usage: /mu);
   t.match(invalid.output, /invalid argument "loud" for "--log-level" flag/u);
 });
 
-await t.test('--version and --help are parsed together with the other flags', async (t) => {
+await t.test('--version and --help are parsed together with the other flags', slow, async (t) => {
   const cases: readonly (readonly [string, number, RegExp])[] = [
     ['--log_level=warn --version', 0, /^Kubernetes v1\.\d+\.0\+naru\.\S+\n$/u],
     ['--version=raw', 0, /^version\.Info\{Major:"1", Minor:"\d+", GitVersion:"v1\./u],

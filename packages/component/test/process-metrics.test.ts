@@ -1,11 +1,12 @@
 import { Registry } from 'prom-client';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { collectProcessMetrics } from '@naru/component';
 import { eventually } from '@naru/testkit';
 
 const BLOCKED_MS = 250;
 
-await t.test('event loop lag is reported in seconds, and covers the time since the last scrape', async (t) => {
+await t.test('event loop lag is reported in seconds, and covers the time since the last scrape', slow, async (t) => {
   const registry = new Registry();
   collectProcessMetrics(registry);
   const read = async (statistic: string): Promise<number> =>

@@ -3,11 +3,12 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 
 const run = promisify(execFile);
 const source = join(import.meta.dirname, '..', 'src', 'process', 'run-bundle.ts');
 
-await t.test('the code cache is saved for the next run, and used only for the same bundle', async (t) => {
+await t.test('the code cache is saved for the next run, and used only for the same bundle', slow, async (t) => {
   const dir = t.testdir({ internal: {}, cache: {} });
   const program = async (text: string, digest: string, workMs: number): Promise<string> => {
     const body = `const say = () => console.log('${text}', typeof require, importMeta.filename.endsWith('say.mjs'));`;

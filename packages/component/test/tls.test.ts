@@ -9,6 +9,7 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { TestAuthority, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { ClientCertificates, TokenFile } from '../src/index.ts';
 
 const dir = await mkdtemp(join(tmpdir(), 'naru-tls-'));
@@ -71,7 +72,7 @@ await t.test(
   },
 );
 
-await t.test('clients trust the system CA bundle', async (t) => {
+await t.test('clients trust the system CA bundle', slow, async (t) => {
   const { cert, key } = await authority.issue({ subject: [{ CN: ['x'] }], hosts: ['127.0.0.1'] });
   const server = createServer({ cert, key }, (_request, response) => response.end('ok')).listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -23,6 +23,7 @@ import {
 } from '@naru/component';
 import { settle } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { CsrApprovingController } from '../src/certificates/csr-approving-controller.ts';
 import { CsrCleanerController } from '../src/certificates/csr-cleaner-controller.ts';
 import { CsrSigningController } from '../src/certificates/csr-signing-controller.ts';
@@ -321,7 +322,7 @@ await t.test(
   },
 );
 
-await t.test('signing flags are read and checked', async (t) => {
+await t.test('signing flags are read and checked', slow, async (t) => {
   const dir = await mkdtemp(join(tmpdir(), 'naru-signing-'));
   t.teardown(async () => await rm(dir, { recursive: true, force: true }));
   const [cert, key, other] = [join(dir, 'ca.crt'), join(dir, 'ca.key'), join(dir, 'other.key')];

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { cronJobs, formatTime, jobs, parseCronSchedule, type CronJob, type Job, type Stored } from '@naru/api';
 import fc from 'fast-check';
 import { listAll } from '@naru/client';
@@ -219,5 +220,5 @@ await t.test('after any gap, only the last run that a minute-by-minute model fin
       assert.equal(planCronJob({ ...observed, cronJob: { ...cronJob, status } }).create, undefined);
     },
   );
-  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 200 }));
+  t.doesNotThrow(() => fc.assert(property, propertyRuns(200)));
 });

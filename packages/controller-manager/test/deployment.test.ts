@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { findCondition, formatTime, type Deployment, type ReplicaSet, type Stored } from '@naru/api';
 import { planDeployment, type DeploymentPlan } from '../src/deployment/plan.ts';
 import { equalIgnoreHash, templateHash } from '../src/deployment/plan/revision.ts';
@@ -270,7 +271,7 @@ await t.test('a rollout respects maxSurge and maxUnavailable at every step, and 
         );
       },
     ),
-    { seed: 1, numRuns: 200 },
+    propertyRuns(200),
   );
   t.pass();
   t.end();

@@ -1,5 +1,6 @@
 // Nodes that are created and deleted through the API, as by the kwok providers of cluster-autoscaler and Karpenter.
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { endpointSlices, events, findCondition, leases, nodes, pods, type Node } from '@naru/api';
 import { podOf, startTimed, workloadOf } from './time/timed-cluster.ts';
 
@@ -67,7 +68,7 @@ await t.test("an autoscaler's loop: pending pods, a created Node, running pods, 
   t.match((await client.list(leases, { namespace: 'kube-node-lease' })).items, [{ metadata: { name: 'a' } }]);
 });
 
-await t.test('created, deleted and failed nodes follow a restore', async (t) => {
+await t.test('created, deleted and failed nodes follow a restore', slow, async (t) => {
   const { cluster, client, create, list } = await startTimed(t);
   const later = async (): Promise<unknown> => {
     await cluster.advance('2m');
@@ -98,7 +99,7 @@ await t.test('created, deleted and failed nodes follow a restore', async (t) => 
   t.same(await later(), { ...before, failed: 'True' });
 });
 
-await t.test('a node has an address for each allocatable pod, also beyond the pod range', async (t) => {
+await t.test('a node has an address for each allocatable pod, also beyond the pod range', slow, async (t) => {
   const { cluster, client, create, list } = await startTimed(t, { nodes: 17 });
   await create('Node', 'large', { metadata: { annotations }, status: { capacity: { pods: '600' } } });
   await create('Node', 'narrow', { metadata: { annotations }, spec: { podCIDR: '127.0.9.0/30' } });
@@ -115,7 +116,7 @@ await t.test('a node has an address for each allocatable pod, also beyond the po
   t.match((await list(endpointSlices)).at(-1), { endpoints: [{ addresses: ['127.192.32.1'] }] });
 });
 
-await t.test('Nodes that copy a pod CIDR get their own, so that no pods share an address', async (t) => {
+await t.test('Nodes that copy a pod CIDR get their own, so that no pods share an address', slow, async (t) => {
   const { cluster, client, create, list } = await startTimed(t);
   const ofGroup = { ...annotations, 'cluster-autoscaler.kwok.nodegroup/name': 'workers' };
   const template = { metadata: { annotations: ofGroup }, spec: { podCIDR: '10.244.2.0/24' } };

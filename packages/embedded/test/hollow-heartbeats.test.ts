@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { formatMicroTime, leases, nodesOfGroups } from '@naru/api';
 import { hollowNodeOptions, HollowNodes } from '@naru/kubelet';
 import { eventually, testEnvironment, VirtualClock } from '@naru/testkit';
@@ -15,7 +16,7 @@ class PeakClock extends VirtualClock {
   }
 }
 
-await t.test('the timeout of a Lease renewal does not run while it waits for other nodes', async (t) => {
+await t.test('the timeout of a Lease renewal does not run while it waits for other nodes', slow, async (t) => {
   const { cluster, client } = await startTimed(t, { nodes: 0, controllers: ['garbage-collector-controller'] });
   // No response arrives between this clock's timers, as with a saturated API server.
   const clock = new VirtualClock(undefined, { settleTurns: 0 });

@@ -3,11 +3,12 @@ import { RestClient } from '@naru/client';
 import { silentLogger, UsageError, type Logger } from '@naru/component';
 import { testEnvironment } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { start } from '../src/index.ts';
 
 const inDefault = { namespace: 'default' };
 
-await t.test('three clusters run side by side, and share nothing', async (t) => {
+await t.test('three clusters run side by side, and share nothing', slow, async (t) => {
   await using stack = new AsyncDisposableStack();
   const clusters = await Promise.all(
     Array.from({ length: 3 }, async () => stack.use(await start({ nodes: 1 }, testEnvironment()))),

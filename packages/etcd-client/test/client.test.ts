@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { BATCH_PATH, isEtcdError, prefixRangeEnd, type WatchResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { startStore, StoreRecorder } from '@naru/testkit';
@@ -207,7 +208,7 @@ await t.test('resends a read whose response is lost, but never a write', async (
   t.equal(requests, 2);
 });
 
-await t.test('abandons an unresponsive server on abort or timeout', async (t) => {
+await t.test('abandons an unresponsive server on abort or timeout', slow, async (t) => {
   const sockets = new Set<{ destroy(): void }>();
   const silent = createServer((socket) => {
     sockets.add(socket);

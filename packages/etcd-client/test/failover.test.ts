@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t, { type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
 
@@ -75,31 +76,39 @@ async function leaderlessClient(
 // These tests mostly wait for the client's probe intervals, so they run at the same time.
 t.jobs = 10;
 const running: Promise<unknown>[] = [];
-function concurrently(title: string, test: (t: Test) => Promise<void>): void {
-  running.push(t.test(title, test));
+function concurrently(title: string, test: (t: Test) => Promise<void>, options = {}): void {
+  running.push(t.test(title, options, test));
 }
 
-concurrently('a watch leaves a silent member together with the calls, which skip another silent one', async (t) => {
-  const [first, second, third] = [await startMember(t), await startMember(t), await startMember(t)];
-  await using client = new EtcdClient({ endpoints: [first.url, second.url, third.url], random: () => 0 });
-  const { ended } = await openWatch(client);
-  first.state = 'silent';
-  second.state = 'silent';
-  await t.rejects(client.put({ key }), { code: 'unknownFate' });
-  await t.rejects(ended, { code: 'unavailable' });
-  await client.put({ key });
-  t.equal(third.writes, 1);
-});
+concurrently(
+  'a watch leaves a silent member together with the calls, which skip another silent one',
+  async (t) => {
+    const [first, second, third] = [await startMember(t), await startMember(t), await startMember(t)];
+    await using client = new EtcdClient({ endpoints: [first.url, second.url, third.url], random: () => 0 });
+    const { ended } = await openWatch(client);
+    first.state = 'silent';
+    second.state = 'silent';
+    await t.rejects(client.put({ key }), { code: 'unknownFate' });
+    await t.rejects(ended, { code: 'unavailable' });
+    await client.put({ key });
+    t.equal(third.writes, 1);
+  },
+  slow,
+);
 
-concurrently('an idle watch notices that a member on another host is silent', async (t) => {
-  const [first, second] = [await startMember(t), await startMember(t, '127.0.0.2')];
-  await using client = new EtcdClient({ endpoints: [first.url, second.url], random: () => 0 });
-  const { ended } = await openWatch(client);
-  first.state = 'silent';
-  await t.rejects(ended, { code: 'unavailable' });
-  await client.put({ key });
-  t.equal(second.writes, 1);
-});
+concurrently(
+  'an idle watch notices that a member on another host is silent',
+  async (t) => {
+    const [first, second] = [await startMember(t), await startMember(t, '127.0.0.2')];
+    await using client = new EtcdClient({ endpoints: [first.url, second.url], random: () => 0 });
+    const { ended } = await openWatch(client);
+    first.state = 'silent';
+    await t.rejects(ended, { code: 'unavailable' });
+    await client.put({ key });
+    t.equal(second.writes, 1);
+  },
+  slow,
+);
 
 concurrently('a member that leaves the list loses its calls and watches', async (t) => {
   const [removed, kept] = [await startMember(t), await startMember(t)];
@@ -129,13 +138,17 @@ concurrently('a write does not wait at a member without a leader when another ha
   t.equal((await client.put({ key })).header.revision, 7);
 });
 
-concurrently('a write keeps waiting while no member has a leader', async (t) => {
-  await using client = await leaderlessClient(t, false, (response, member) => {
-    // A second probe shows that the first one did not cancel the write.
-    member.once('probe', () => member.once('probe', () => response.end(done)));
-  });
-  t.equal((await client.put({ key })).header.revision, 7);
-});
+concurrently(
+  'a write keeps waiting while no member has a leader',
+  async (t) => {
+    await using client = await leaderlessClient(t, false, (response, member) => {
+      // A second probe shows that the first one did not cancel the write.
+      member.once('probe', () => member.once('probe', () => response.end(done)));
+    });
+    t.equal((await client.put({ key })).header.revision, 7);
+  },
+  slow,
+);
 
 for (const message of ['etcdserver: no leader', 'etcdserver: request timed out'])
   concurrently(`after "${message}" the next write goes to another member`, async (t) => {

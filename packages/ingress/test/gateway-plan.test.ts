@@ -2,6 +2,7 @@
 import { isDns1035Label, type Stored } from '@naru/api';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { planGateways, type GatewayInput, type GatewayPlan } from '../src/plan/gateway/attachment.ts';
 import { serviceNamesOf } from '../src/plan/gateway/gateway-service.ts';
 import { commonHostname } from '../src/plan/gateway/hostnames.ts';
@@ -448,7 +449,7 @@ await t.test('a malformed field in one object does not affect the routes of anot
     serviceFor(planned, '/s/m?a=b', { host: 'odd.example', headers: { a: 'b', 'content-type': 'application/grpc' } });
     return serviceFor(planned, '/') === 'good';
   });
-  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 3000 }));
+  t.doesNotThrow(() => fc.assert(property, propertyRuns(3000)));
 });
 
 await t.test('a redirect filter needs the scheme http or https, a valid port and a redirect status', async (t) => {

@@ -3,12 +3,11 @@ import { endpointSlices, ingresses, services, type KubeObject, type Resource } f
 import { oddObjects } from '@naru/testkit';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns, scaled, testSeed } from '@naru/testkit/scale';
 import { RouteTable } from '../src/plan/ingress/route-table.ts';
 import { endpointsOf } from '../src/plan/request/endpoints.ts';
 import { IngressFixture, rule } from './ingress-fixture.ts';
 
-const SEED = 32;
-const runs = Number(process.env['RUNS'] ?? 20);
 const hosts = ['a.odd.invalid', 'b.odd.invalid', 'c.odd.invalid'];
 const paths = ['/', '/a/b%20c?d', '/%ED%95%9C%EA%B8%80', '/%zz', '/aaa'];
 
@@ -27,9 +26,9 @@ await t.test('odd objects yield only checked endpoints, and never reach the erro
         ) && table.ingresses.every((each) => table.warningsOf(each).every(({ reason }) => reason !== 'InvalidIngress'))
       );
     }),
-    { seed: SEED, numRuns: 10 * runs },
+    propertyRuns(200),
   );
-  t.notOk(failed, `seed ${SEED}`, { counterexample, errorInstance });
+  t.notOk(failed, `seed ${testSeed}`, { counterexample, errorInstance });
   t.end();
 });
 
@@ -47,7 +46,10 @@ await t.test('a healthy neighbour is served beside odd objects, whose requests a
     slice: fc.array(odd.endpointSlice, { maxLength: 4 }),
   });
   const statuses = new Set<number>();
-  for (const [run, { ingress, service, slice }] of fc.sample(clusters, { seed: SEED, numRuns: runs }).entries()) {
+  const hasBothOutcomes = (): boolean => statuses.has(200) && statuses.has(503);
+  for (const [run, { ingress, service, slice }] of fc.sample(clusters, propertyRuns(20, 100)).entries()) {
+    // Few odd Ingresses can be served, so a small run continues until it has seen one.
+    if (run >= scaled(20) && hasBothOutcomes()) break;
     await using created = new AsyncDisposableStack();
     const create = async (resource: Resource, objects: readonly KubeObject[]): Promise<void> => {
       for (const object of objects) {
@@ -70,8 +72,8 @@ await t.test('a healthy neighbour is served beside odd objects, whose requests a
       for (const { status } of await Promise.all(paths.map(async (path) => await fixture.get(host, path, { headers }))))
         statuses.add(status);
     for (const host of ['healthy.test', `later-${run}.test`])
-      t.equal((await fixture.get(host)).seen?.service, 'healthy', `seed ${SEED}, run ${run}`);
+      t.equal((await fixture.get(host)).seen?.service, 'healthy', `seed ${testSeed}, run ${run}`);
   }
-  t.ok(statuses.has(200) && statuses.has(503), 'some odd Ingresses are served, and some are refused');
+  t.ok(hasBothOutcomes(), 'some odd Ingresses are served, and some are refused');
   t.notOk(statuses.has(500), 'no internal error');
 });

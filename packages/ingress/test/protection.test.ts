@@ -3,6 +3,7 @@ import { secrets } from '@naru/api';
 import { systemClock } from '@naru/component';
 import { settle } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { verifyPassword } from '../src/basic-auth/password-hashes.ts';
 import { PasswordVerifier, QUEUED_CHECKS_MAX } from '../src/basic-auth/password-verifier.ts';
 import { parsePasswordHash } from '../src/plan/request/htpasswd.ts';
@@ -100,7 +101,7 @@ await t.test('unusable entries are reported without their contents', async (t) =
   t.notMatch(warning, 'hunter2');
 });
 
-await t.test('slow password checks delay neither other routes nor clients that are logged in', async (t) => {
+await t.test('slow password checks delay neither other routes nor clients that are logged in', slow, async (t) => {
   await fixture.secret('slow', { auth: `ann:${slowBcrypt}` });
   await expose('slow', basic('slow'));
   await expose('open', {});

@@ -6,6 +6,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { eventually, VirtualClock } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import * as limits from '../src/proxy/limits.ts';
 import { accept, cannedBackend, http2Request, Peer, TestProxy, type TestRoute } from './proxy-fixture.ts';
 
@@ -35,7 +36,7 @@ async function setUp(t: Test, route: TestRoute = {}, options: Parameters<typeof 
   return { clock, proxy, backend, port, host, begin, timeUntil };
 }
 
-await t.test('silent connections and incomplete heads are closed, in real time', async (t) => {
+await t.test('silent connections and incomplete heads are closed, in real time', slow, async (t) => {
   await using proxy = await TestProxy.start({ idleTimeoutMs: 300 });
   const tls = (protocol: string): Peer =>
     new Peer(
@@ -220,7 +221,7 @@ await t.test('idle backend connections and pipelined requests are bounded', asyn
   t.equal(await proxy.open(`GET / HTTP/1.1|host: ${host}||`.repeat(limits.PIPELINED_MAX + 2)).closed, '');
 });
 
-await t.test('a closed listener finishes its requests, within a time limit', async (t) => {
+await t.test('a closed listener finishes its requests, within a time limit', slow, async (t) => {
   const { clock, proxy, begin } = await setUp(t);
   const [quick, stuck, tunnel] = [await begin(), await begin(), await begin('GET', upgrade)];
   const session = proxy.session();

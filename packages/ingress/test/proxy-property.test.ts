@@ -5,15 +5,12 @@ import { createServer } from 'node:net';
 import fc from 'fast-check';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { propertyRuns, slow } from '@naru/testkit/scale';
 import { encodePath, forwardedPath, normalizePath, pathAfterPrefix } from '../src/plan/model/normal-url.ts';
 import { ResponseParser } from '../src/proxy/response-parser.ts';
 import { http2Request, TestProxy, toBytes } from './proxy-fixture.ts';
 
-const runs = {
-  seed: Number(process.env['SEED'] ?? 1),
-  numRuns: Number(process.env['RUNS'] ?? 50),
-  endOnFailure: true,
-};
+const runs = { ...propertyRuns(50), endOnFailure: true };
 const proxy = await TestProxy.start();
 t.teardown(async () => await proxy[Symbol.asyncDispose]());
 const session = proxy.session();
@@ -150,7 +147,7 @@ await t.test('any response of an HTTP/1.1 backend harms only its request', async
 /** Some builds of Node do not report an invalid frame, so only a timeout ends its request. */
 const impatient = { protocol: 'h2c', transport: { requestTimeoutMs: 250 } } as const;
 
-await t.test('a connection that an invalid frame has ended is replaced', async (t) => {
+await t.test('a connection that an invalid frame has ended is replaced', slow, async (t) => {
   let connections = 0;
   const backend = createServer((socket) => {
     connections++;

@@ -13,6 +13,7 @@ import {
   VirtualClock,
 } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { gateways } from '../src/plan/gateway/objects.ts';
 import { start, type IngressOptions } from '../src/server.ts';
 import { apiVersion, definitionOf, gatewayResources } from './gateway-fixtures.ts';
@@ -107,7 +108,7 @@ await t.test('Services and statuses list every proxy, and follow when the leader
   await client.delete(ingresses, 'web', { namespace });
 });
 
-await t.test('a successor takes over the ports and the slices, and no request fails', async (t) => {
+await t.test('a successor takes over the ports and the slices, and no request fails', slow, async (t) => {
   const host = '127.0.0.4';
   const port = await freePort();
   const shared = { http: { host, port }, reusePort: true };

@@ -3,6 +3,7 @@ import assert from 'node:assert';
 import type { LabelSelector, Namespace, NetworkPolicy, Pod } from '@naru/api';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { scaled, testSeed } from '@naru/testkit/scale';
 import { planNetworkPolicies } from '../src/plan/network-policy.ts';
 import { accepts, inputOf, inRange, NODE, podCIDRs, type Cluster, type Packet } from './policy-fixtures.ts';
 
@@ -155,7 +156,7 @@ await t.test('the rules allow exactly the connections that the policies allow', 
     }
   });
   // long/network-policy-model.test.ts runs more.
-  const numRuns = Number(process.env['RUNS'] ?? 100);
-  fc.assert(property, { seed: 1, numRuns });
+  const numRuns = scaled(100);
+  fc.assert(property, { seed: testSeed, numRuns });
   t.ok(counts.allowed > 35 * numRuns && counts.denied > 35 * numRuns, JSON.stringify(counts));
 });

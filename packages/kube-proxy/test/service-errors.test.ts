@@ -9,6 +9,7 @@ import { RestClient } from '@naru/client';
 import { FakeApiServer, freePort, freePorts, settle, testEnvironment } from '@naru/testkit';
 import fc from 'fast-check';
 import t, { type Test } from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { start, type ProxyOptions } from '../src/server.ts';
 import { newService, newSlice } from './fixtures.ts';
 import { oddService, type OddService } from './odd-services.ts';
@@ -202,7 +203,7 @@ await t.test('whatever Services and EndpointSlices are stored, a neighbour is se
       }
     },
   );
-  await fc.assert(property, { seed: 32, numRuns: 30, endOnFailure: true });
+  await fc.assert(property, { ...propertyRuns(30, 10), endOnFailure: true });
   t.ok(seen.has('odd'), 'some of the generated Services carried traffic');
   const { items } = await cluster.client.list(events);
   t.same(

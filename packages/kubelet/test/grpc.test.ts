@@ -5,6 +5,7 @@ import { createServer, type AddressInfo, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { GrpcStatusError } from '../src/errors.ts';
 import { GrpcClient } from '../src/grpc/grpc-client.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
@@ -93,7 +94,7 @@ await t.test(
   },
 );
 
-await t.test('a probe of a hung server times out and closes its socket', async (t) => {
+await t.test('a probe of a hung server times out and closes its socket', slow, async (t) => {
   const closed = Promise.withResolvers<unknown>();
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     // Writes fail only if the client has closed the socket, not if it has merely ended its side.

@@ -3,12 +3,13 @@ import { deepStrictEqual } from 'node:assert';
 import { once } from 'node:events';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { SpdyHeaders } from '../src/streaming/spdy-headers.ts';
 import { SpdySession, type SpdyStream } from '../src/streaming/spdy-session.ts';
 import { SpdyFrames } from './support/spdy-client.ts';
 
 /** long/spdy.test.ts runs more. */
-const run = { seed: 1, numRuns: Number(process.env['RUNS'] ?? 30) } as const;
+const run = propertyRuns(30);
 const bytes = (maxLength: number): fc.Arbitrary<Buffer> =>
   fc.uint8Array({ maxLength }).map((each) => Buffer.from(each));
 

@@ -2,6 +2,7 @@
 import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import type { Pod, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
@@ -109,5 +110,5 @@ await t.test('the actual state converges, and no volume is taken from a pod that
       counts: [mounts.length, mounts.length],
     });
   });
-  await t.resolves(fc.assert(property, { seed: 1, numRuns: 100 }));
+  await t.resolves(fc.assert(property, propertyRuns(100)));
 });

@@ -9,6 +9,7 @@ import { basename, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { createServer as createTlsServer } from 'node:tls';
 import t, { containing } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { systemClock } from '@naru/component';
 import { runProgram, startStore } from '@naru/testkit';
 import { encodeArchive, readArchive } from '../src/backups/backup-archive.ts';
@@ -75,6 +76,7 @@ const source = await createCluster('source', {
 await writeFile(join(home, 'my keys.yaml'), 'encryption keys');
 await writeFile(join(source, 'policy.yaml'), 'audit policy');
 await writeFile(join(source, 'audit.log'), 'requests');
+await writeFile(join(home, 'broken.db'), 'no backup');
 const full = join(home, 'full.tar');
 await run('backup', source, full, '--full');
 
@@ -90,55 +92,62 @@ await t.test('tar and sha256sum read a full backup, and it restores after they h
   t.ok(readFileSync(join(dir, 'a')).includes('the value'));
 });
 
-await t.test('a joined machine restores as a first machine, with copies of the files that it names', async (t) => {
-  const dataDir = join(home, 'restored');
-  t.match(await run('restore', dataDir, full), /not the objects in etcd.*--listen \S+ does not apply/su);
-  const options = await resolveOptions(dataDir, {});
-  t.match(options, { portBase: 7440, etcd, backups: { retention: 2 } });
-  t.same([options.machine, options.listen], [undefined, undefined]);
-  t.same(await keysOf(dataDir), await keysOf(source));
-  const [encryption = '', policy = '', log, ca] = options.extraConfig?.map((each) => each.split('=')[1]) ?? [];
-  t.ok(encryption.startsWith(dataDir));
-  t.same([readFileSync(encryption, 'utf8'), readFileSync(policy, 'utf8')], ['encryption keys', 'audit policy']);
-  t.same([log, ca], ['audit.log', join(dataDir, 'pki', 'ca.crt')]);
-  for (const file of [encryption, join(dataDir, 'pki', 'sa.key')]) t.equal(statSync(file).mode & 0o777, 0o600);
+await t.test(
+  'a joined machine restores as a first machine, with copies of the files that it names',
+  slow,
+  async (t) => {
+    const dataDir = join(home, 'restored');
+    t.match(await run('restore', dataDir, full), /not the objects in etcd.*--listen \S+ does not apply/su);
+    const options = await resolveOptions(dataDir, {});
+    t.match(options, { portBase: 7440, etcd, backups: { retention: 2 } });
+    t.same([options.machine, options.listen], [undefined, undefined]);
+    t.same(await keysOf(dataDir), await keysOf(source));
+    const [encryption = '', policy = '', log, ca] = options.extraConfig?.map((each) => each.split('=')[1]) ?? [];
+    t.ok(encryption.startsWith(dataDir));
+    t.same([readFileSync(encryption, 'utf8'), readFileSync(policy, 'utf8')], ['encryption keys', 'audit policy']);
+    t.same([log, ca], ['audit.log', join(dataDir, 'pki', 'ca.crt')]);
+    for (const file of [encryption, join(dataDir, 'pki', 'sa.key')]) t.equal(statSync(file).mode & 0o777, 0o600);
 
-  await t.rejects(run('restore', dataDir, full), /this cluster uses an external etcd/u);
-  await run('restore', dataDir, full, '--to-kv-raft');
-  const { etcd: _, ...withoutEtcd } = options;
-  t.same(await resolveOptions(dataDir, {}), withoutEtcd);
-  t.ok(contentOf(dataDir).some((each) => each.startsWith('kv-1/member/snap/')));
-  await run('reset', dataDir);
-  t.notOk(existsSync(dataDir));
-});
+    await t.rejects(run('restore', dataDir, full), /this cluster uses an external etcd/u);
+    await run('restore', dataDir, full, '--to-kv-raft');
+    const { etcd: _, ...withoutEtcd } = options;
+    t.same(await resolveOptions(dataDir, {}), withoutEtcd);
+    t.ok(contentOf(dataDir).some((each) => each.startsWith('kv-1/member/snap/')));
+    await run('reset', dataDir);
+    t.notOk(existsSync(dataDir));
+  },
+);
 
-await t.test('an in-place restore gives a joined machine its own store, and replaces its lost keys', async (t) => {
-  const dataDir = join(home, 'joined');
-  await run('restore', dataDir, full);
-  await saveOptions({ ...defaultOptions, kv: 1, nodes: 1, runtime: 'containerd', machine, dataDir });
-  const listed = (host: string, name: string) => ({
-    name: host,
-    address: host,
-    server: `https://${host}:6443`,
-    members: [{ name, port: 6450 }],
-  });
-  await saveMachineList(dataDir, { self: listed(address, 'kv-4'), others: [listed('127.0.0.2', 'kv-1')] });
-  await mkdir(join(dataDir, 'kv-4', 'member'), { recursive: true });
-  await rm(join(dataDir, 'pki', 'sa.key'));
-  await writeFile(join(dataDir, 'pki', 'ca.crt'), 'damaged');
+await t.test(
+  'an in-place restore gives a joined machine its own store, and replaces its lost keys',
+  slow,
+  async (t) => {
+    const dataDir = join(home, 'joined');
+    await run('restore', dataDir, full);
+    await saveOptions({ ...defaultOptions, kv: 1, nodes: 1, runtime: 'containerd', machine, dataDir });
+    const listed = (host: string, name: string) => ({
+      name: host,
+      address: host,
+      server: `https://${host}:6443`,
+      members: [{ name, port: 6450 }],
+    });
+    await saveMachineList(dataDir, { self: listed(address, 'kv-4'), others: [listed('127.0.0.2', 'kv-1')] });
+    await mkdir(join(dataDir, 'kv-4', 'member'), { recursive: true });
+    await rm(join(dataDir, 'pki', 'sa.key'));
+    await writeFile(join(dataDir, 'pki', 'ca.crt'), 'damaged');
 
-  const before = contentOf(dataDir);
-  await writeFile(join(home, 'broken.db'), 'no backup');
-  await t.rejects(run('restore', dataDir, 'broken.db'), /no data was changed/u);
-  t.same(contentOf(dataDir), before);
+    const before = contentOf(dataDir);
+    await t.rejects(run('restore', dataDir, 'broken.db'), /no data was changed/u);
+    t.same(contentOf(dataDir), before);
 
-  t.match(await run('restore', dataDir, full), /my keys\.yaml has changed.*only control-plane machine/su);
-  const { machines, ...options } = await resolveOptions(dataDir, {});
-  t.equal(machines, undefined);
-  t.match(options, { machine, portBase: defaultOptions.portBase });
-  t.same(globSync('kv-*', { cwd: dataDir }).toSorted(), ['kv-1', 'kv-4.before-restore']);
-  t.same(await keysOf(dataDir), await keysOf(source));
-});
+    t.match(await run('restore', dataDir, full), /my keys\.yaml has changed.*only control-plane machine/su);
+    const { machines, ...options } = await resolveOptions(dataDir, {});
+    t.equal(machines, undefined);
+    t.match(options, { machine, portBase: defaultOptions.portBase });
+    t.same(globSync('kv-*', { cwd: dataDir }).toSorted(), ['kv-1', 'kv-4.before-restore']);
+    t.same(await keysOf(dataDir), await keysOf(source));
+  },
+);
 
 await t.test("another cluster's keys are replaced only on request, and then all of them", async (t) => {
   const dataDir = await createCluster('other', {});
@@ -158,7 +167,7 @@ await t.test("another cluster's keys are replaced only on request, and then all 
   t.notOk(existsSync(dataDir));
 });
 
-await t.test('a damaged archive changes nothing', async (t) => {
+await t.test('a damaged archive changes nothing', slow, async (t) => {
   const whole = readFileSync(full);
   const altered = (text: string): Buffer => Buffer.from(whole).fill('#', whole.indexOf(text), whole.indexOf(text) + 1);
   const snapshot = join(home, 'snapshot.db');
@@ -220,7 +229,7 @@ await t.test('only a verified backup prunes, and only the backups of its own dat
   t.same(expiredBackups([...own, basename(file)], own[0] ?? '', 1), [own[1]], 'even if the clock was set back');
 });
 
-await t.test('a backup that lacks an encryption key says so, and displaces no good one', async (t) => {
+await t.test('a backup that lacks an encryption key says so, and displaces no good one', slow, async (t) => {
   await using own = await startStore();
   const [file, secret] = [join(home, 'encryption.json'), Buffer.alloc(16, 1)];
   const configure = async (key: Buffer): Promise<void> => {
@@ -283,7 +292,7 @@ await t.test('a backup that lacks an encryption key says so, and displaces no go
   t.match(readdirSync(scheduled).join(), /^[^,]+\.tar$/u);
 });
 
-await t.test('a restore on an empty machine is refused while a machine of the backup serves', async (t) => {
+await t.test('a restore on an empty machine is refused while a machine of the backup serves', slow, async (t) => {
   const dataDir = await createCluster('serving', { etcd });
   const [cert, key] = ['crt', 'key'].map((each) => readFileSync(join(dataDir, 'pki', `apiserver.${each}`)));
   const server = createTlsServer({ cert, key }, (socket) => socket.destroy()).listen(0, '127.0.0.1');

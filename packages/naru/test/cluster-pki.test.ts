@@ -3,6 +3,7 @@ import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer, request } from 'node:https';
 import { basename, join } from 'node:path';
 import t, { containing, type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { silentLogger, systemClock } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
 import { caCertHash } from '../src/membership/joining/discovery.ts';
@@ -64,7 +65,7 @@ await t.test('certificates have the right CA, subject and file mode, and are kep
     t.equal((await stat(join(dir, name))).mode & 0o777, 0o600, name);
 });
 
-await t.test('expired certificates are renewed at the start, under the same CAs', async (t) => {
+await t.test('expired certificates are renewed at the start, under the same CAs', slow, async (t) => {
   const dir = t.testdir();
   const pki = pkiIn(dir);
   const dayMs = 86_400_000;
@@ -193,6 +194,7 @@ await t.test('a running cluster renews every certificate before it expires, also
 
 await t.test(
   'the serving certificates of all components stay valid for two years, and their expiry is reported',
+  slow,
   async (t) => {
     const dataDir = t.testdir();
     const topology = describeCluster({ ...defaultOptions, dataDir, runtime: 'process', kv: 1, nodes: 1 });

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { readKubeconfig } from '@naru/component';
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
 import { keyFiles } from '../src/backups/cluster-keys.ts';
@@ -237,6 +238,7 @@ await t.test("a machine refuses to start with options or keys that conflict with
 
 await t.test(
   '`naru join` starts a control-plane machine that has joined, and leaves its options to `naru up`',
+  slow,
   async (t) => {
     const dataDir = t.testdir();
     const machine = { name: 'm2', address: '203.0.113.77', labels: [] };

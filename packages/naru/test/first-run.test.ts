@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { runProgram } from '@naru/testkit';
 import { commandFile, invocation, root } from '../src/base/installation.ts';
 import { runtimeNotice } from '../src/daemon/start-banner.ts';
@@ -12,7 +13,7 @@ import { defaultOptions } from '../src/spec/options.ts';
 const dir = await mkdtemp(join(tmpdir(), 'naru-first-run-'));
 t.teardown(async () => await rm(dir, { recursive: true }));
 
-await t.test('naru --version prints the version of the package as its second word, and the commit', async (t) => {
+await t.test('naru --version prints the version of the package as its second word, and the commit', slow, async (t) => {
   const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { version: string };
   const printed = async (env: NodeJS.ProcessEnv): Promise<string> =>
     (await runProgram(process.execPath, [commandFile, '--version'], { env })).stdout;

@@ -15,6 +15,7 @@ import { kubeconfigTls, readKubeconfig, type Kubeconfig } from '@naru/component'
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
 import { kubeconfigOf } from '@naru/embedded/kubeconfig';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
@@ -132,7 +133,7 @@ await t.test("merge follows kubectl's rules for a KUBECONFIG list, and updates t
   t.same(contextsIn(join(home, '.kube', 'config')), [name]);
 });
 
-await t.test('a removal restores the earlier context, and never selects that of a later file', async (t) => {
+await t.test('a removal restores the earlier context, and never selects that of a later file', slow, async (t) => {
   const fileOf = (name: string): string =>
     encodeYaml({ contexts: [{ name, context: { cluster: name } }], 'current-context': name });
   const home = t.testdir({ staging: fileOf('staging'), prod: fileOf('prod') });
@@ -181,7 +182,7 @@ await t.test('a cluster in Docker is merged from the copy of its credentials, an
   t.same([contextsIn(join(home, 'config')), existsSync(join(home, 'copy'))], [[], false]);
 });
 
-await t.test('an invalid or locked kubeconfig is left alone, and does not stop a reset', async (t) => {
+await t.test('an invalid or locked kubeconfig is left alone, and does not stop a reset', slow, async (t) => {
   const home = t.testdir();
   const config = join(home, 'config');
   const { naru, dataDir } = await clusterIn(home, 'a');

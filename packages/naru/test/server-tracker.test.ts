@@ -5,6 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t, { containing, type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { NodeClient } from '../src/membership/joining/node-client.ts';
@@ -71,7 +72,7 @@ await t.test('only a node with credentials and without an answer has an outage',
   await eventually(async () => (await tracker.takeOutage()) === undefined);
 });
 
-await t.test('a first join waits for the server until the timeout, and reports why', async (t) => {
+await t.test('a first join waits for the server until the timeout, and reports why', slow, async (t) => {
   const answer = { status: 503 };
   const server = await startServer(t, answer);
   const lines: string[] = [];

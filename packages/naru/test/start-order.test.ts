@@ -4,6 +4,7 @@ import { createServer } from 'node:net';
 import { silentLogger } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { Supervisor } from '../src/supervisor/supervisor.ts';
 
 /** Supervises an API server that does not listen on `port`, and a client. */
@@ -49,7 +50,7 @@ await t.test("the API's clients start after a limited wait if no API server list
   await t.resolves(eventually(() => spawnedBy(supervisor).includes('scheduler')));
 });
 
-await t.test('an API server listens at once, unless it starts beside a running one', async (t) => {
+await t.test('an API server listens at once, unless it starts beside a running one', slow, async (t) => {
   const healthUrl = `http://127.0.0.1:${await freePort()}`;
   await using supervisor = new Supervisor({
     dataDir: t.testdir(),

@@ -18,6 +18,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
+import { scaled, slow } from '@naru/testkit/scale';
 import { pingGroupRange, writeCniConfig } from '../src/host/containerd/cni-config.ts';
 import { cniTemplate } from '../src/host/containerd/containerd-config.ts';
 import { checkIdentityFiles } from '../src/membership/joining/identity-check.ts';
@@ -105,37 +106,41 @@ await t.test('a first start that was interrupted between a key and its certifica
   await t.resolves(readCredentials(dataDir));
 });
 
-await t.test('each other certificate, key and kubeconfig is rebuilt, and commands name it until then', async (t) => {
-  const dataDir = newDir();
-  await ensureClusterPki(pkiOf(dataDir));
-  const others = Object.keys(contentsOf(dataDir)).filter((file) => !isRoot(file));
-  t.ok(others.length > 20);
-  for (const [i, file] of others.entries()) {
-    const path = join(dataDir, file);
-    const stem = file.replace(/\.\w+$/u, '');
-    const untouched = (): unknown =>
-      Object.entries(contentsOf(dataDir)).filter(([each]) => isRoot(each) || !each.startsWith(`${stem}.`));
-    const [before, { mode }] = [untouched(), statSync(path)];
-    const problems: string[] = [];
-    // The kinds of damage take turns; the admin's kubeconfig, which has the most readers, gets them all.
-    const kinds = damaged(readFileSync(path, 'utf8'));
-    for (const content of kinds.filter((_, j) => file === 'admin.kubeconfig' || j === i % kinds.length)) {
-      writeFileSync(path, content);
-      await readCredentials(dataDir).catch(({ name, message }: Error) => {
-        if (name !== 'RefusedError' || !message.includes(stem)) problems.push(message);
-      });
-      const lines: string[] = [];
-      await ensureClusterPki({ ...pkiOf(dataDir), print: (line) => lines.push(line) });
-      if (readFileSync(path, 'utf8') === content) problems.push('not rebuilt');
-      if (!file.endsWith('.pem') && !lines.join().includes(stem)) problems.push('not reported');
+await t.test(
+  'each other certificate, key and kubeconfig is rebuilt, and commands name it until then',
+  slow,
+  async (t) => {
+    const dataDir = newDir();
+    await ensureClusterPki(pkiOf(dataDir));
+    const others = Object.keys(contentsOf(dataDir)).filter((file) => !isRoot(file));
+    t.ok(others.length > 20);
+    for (const [i, file] of others.entries()) {
+      const path = join(dataDir, file);
+      const stem = file.replace(/\.\w+$/u, '');
+      const untouched = (): unknown =>
+        Object.entries(contentsOf(dataDir)).filter(([each]) => isRoot(each) || !each.startsWith(`${stem}.`));
+      const [before, { mode }] = [untouched(), statSync(path)];
+      const problems: string[] = [];
+      // The kinds of damage take turns; the admin's kubeconfig, which has the most readers, gets them all.
+      const kinds = damaged(readFileSync(path, 'utf8'));
+      for (const content of kinds.filter((_, j) => file === 'admin.kubeconfig' || j === i % kinds.length)) {
+        writeFileSync(path, content);
+        await readCredentials(dataDir).catch(({ name, message }: Error) => {
+          if (name !== 'RefusedError' || !message.includes(stem)) problems.push(message);
+        });
+        const lines: string[] = [];
+        await ensureClusterPki({ ...pkiOf(dataDir), print: (line) => lines.push(line) });
+        if (readFileSync(path, 'utf8') === content) problems.push('not rebuilt');
+        if (!file.endsWith('.pem') && !lines.join().includes(stem)) problems.push('not reported');
+      }
+      t.strictSame([problems, untouched(), statSync(path).mode], [[], before, mode], file);
     }
-    t.strictSame([problems, untouched(), statSync(path).mode], [[], before, mode], file);
-  }
-  await t.resolves(readCredentials(dataDir));
-});
+    await t.resolves(readCredentials(dataDir));
+  },
+);
 
 await t.test('credentials that are read during a renewal are not reported as damaged', async (t) => {
-  await readDuringRenewals(t, 3);
+  await readDuringRenewals(t, scaled(3));
 });
 
 await t.test('entries that a user added to the admin kubeconfig do not count as damage', async (t) => {

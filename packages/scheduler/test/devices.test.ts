@@ -1,6 +1,7 @@
 // Device allocation beyond what kube-scheduler 1.34 can confirm: limits, failures, and the features that are beta in 1.36.
 import { deviceClasses, nodes, pods, resourceClaims, resourceSlices, type ResourceClaim, type Stored } from '@naru/api';
 import t, { containing } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import type { DeviceSnapshot } from '../src/framework/plugin.ts';
 import { podClaimsOf } from '../src/plugins/dynamic-resources.ts';
@@ -278,7 +279,7 @@ await t.test('identical shared devices are not tried in every order', async (t) 
   t.match(await cluster.outcome('p'), cannotAllocate);
 });
 
-await t.test('listing the candidates of a huge claim counts toward the limit of the search', async (t) => {
+await t.test('listing the candidates of a huge claim counts toward the limit of the search', slow, async (t) => {
   await using cluster = new GpuCluster({ backoffMs: 10_000 });
   cluster.addDevices(
     'a',

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns, scaled } from '@naru/testkit/scale';
 import type { ScheduleResult } from '../src/framework/framework.ts';
 import type { Plugin } from '../src/framework/plugin.ts';
 import { newPodInfo, type PodInfo } from '../src/framework/pod-info.ts';
@@ -77,9 +78,9 @@ await t.test(
             if (result.kind === 'fits') cache.assumePod(pod, result.nodeName);
           }
       }),
-      { seed: 1, numRuns: 60 },
+      propertyRuns(60),
     );
-    t.ok(outcomes.fits > 100 && outcomes.unschedulable > 100, 'both outcomes were compared');
+    t.ok(Math.min(outcomes.fits, outcomes.unschedulable) > scaled(100), 'both outcomes were compared');
   },
 );
 

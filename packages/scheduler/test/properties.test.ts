@@ -2,13 +2,14 @@
 // a constraint.
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { scaled, testSeed } from '@naru/testkit/scale';
 import type { NodeInfo } from '../src/framework/node-info.ts';
 import { newPodInfo, termMatches, type PodInfo } from '../src/framework/pod-info.ts';
 import { newResources, addResources } from '../src/framework/resources.ts';
 import { Heap } from '../src/queue/heap.ts';
 import { appSelector, newCache, newFramework, newNode, newPod, type PodShorthand } from './fixtures.ts';
 
-const RUNS = 60;
+const RUNS = scaled(60);
 const nodeNames = ['a', 'b', 'c', 'd'];
 const apps = ['web', 'db'];
 
@@ -212,7 +213,7 @@ await t.test("the cache's sums and counters equal a recount, and placements sati
               .length,
           );
     }),
-    { seed: 1, numRuns: RUNS },
+    { seed: testSeed, numRuns: RUNS },
   );
   t.end();
 });
@@ -250,7 +251,7 @@ await t.test('a heap pops in sorted order after any replacements and removals', 
         [...model.values()].sort((a, b) => a - b),
       );
     }),
-    { seed: 1, numRuns: RUNS },
+    { seed: testSeed, numRuns: RUNS },
   );
   t.end();
 });

@@ -2,6 +2,7 @@
 import { pods } from '@naru/api';
 import { SeededRandom } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { testSeeds } from '@naru/testkit/scale';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import type { ClusterEvent, EventKind } from '../src/framework/cluster-event.ts';
 import type { PodInfo } from '../src/framework/pod-info.ts';
@@ -11,7 +12,7 @@ import { features, randomChanges } from './random-changes.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 
 /** long/requeue.test.ts runs more. */
-const SEEDS = Number(process.env['NARU_TEST_SEEDS'] ?? 5);
+const seeds = testSeeds(5);
 const CHANGES = 50;
 
 const config = parseConfig(`
@@ -94,14 +95,14 @@ async function runHistory(
 for (const [name, feature] of Object.entries(features))
   await t.test(`after any change, a pending pod that fits is bound: ${name}`, async (t) => {
     let total = 0;
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seeds) {
       const { failure, requeued } = await runHistory(feature, seed);
       total += requeued;
       if (failure === undefined) continue;
       t.fail('a pod that fits is still pending', failure);
       return;
     }
-    t.ok(total >= SEEDS, `${total} pending pods were bound`);
+    t.ok(total >= seeds.length, `${total} pending pods were bound`);
   });
 
 function requeues(pluginName: string, pod: PodInfo, event: ClusterEvent): boolean | undefined {

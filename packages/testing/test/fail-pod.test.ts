@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import type { Job, Pod } from '@naru/api';
 import { startCluster } from '@naru/naru';
 
@@ -44,7 +45,7 @@ await t.test('a pod that is not restarted fails or succeeds with all its contain
   await t.rejects(cluster.failPod('pod/fails'), { message: /is not running \(phase: Failed, a: Error, b: Error\)$/u });
 });
 
-await t.test("a Job's podFailurePolicy sees the exit code", async (t) => {
+await t.test("a Job's podFailurePolicy sees the exit code", slow, async (t) => {
   const template = {
     metadata: { annotations: { 'hollow.naru.dev/runs-for': '1h' } },
     spec: { restartPolicy: 'Never', containers: containers('work') },

@@ -8,6 +8,7 @@ import { configMaps } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { eventually } from '@naru/testkit';
 import t, { containing, type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { ClusterError, startCluster, type ClusterObject, type Identity } from '@naru/naru';
 
 await using cluster = await startCluster({ nodes: 2 });
@@ -221,7 +222,7 @@ await t.test('waitFor waits for a missing object, and outlasts a predicate that 
   t.strictSame((await waiting)['data'], { state: 'ready' });
 });
 
-await t.test('a timeout describes the object and its events', async (t) => {
+await t.test('a timeout describes the object and its events', slow, async (t) => {
   await cluster.apply(pod('homeless', { nodeSelector: { rack: 'none' } }));
   await eventually(
     async () => (await cluster.list('ev', { fieldSelector: 'involvedObject.name=homeless' })).length > 0,
@@ -358,7 +359,7 @@ await t.test('stop rejects pending and later calls, and removes the kubeconfig f
   await t.rejects(fetch(cluster.server), { cause: { code: 'ECONNREFUSED' } });
 });
 
-await t.test('a signal aborts the start, and stops a running cluster', async (t) => {
+await t.test('a signal aborts the start, and stops a running cluster', slow, async (t) => {
   const reason = new Error('enough');
   await t.rejects(startCluster({ signal: AbortSignal.abort(reason) }), reason);
   const early = new AbortController();

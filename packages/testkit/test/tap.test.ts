@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { inspect, promisify } from 'node:util';
 import t, { containing } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { differences, mismatches } from '../src/mismatches.ts';
 
 await t.test('a pattern may omit fields, but not items or parts of strings', async (t) => {
@@ -64,6 +65,7 @@ await t.test('the assertions of the root and of nested tests are strict', async 
 
 await t.test(
   'an uncaught error or an unhandled rejection fails the running test, and later tests still run',
+  slow,
   async (t) => {
     const script = `import t from '${new URL('../src/tap.ts', import.meta.url).href}';
     const never = new Promise(() => {});

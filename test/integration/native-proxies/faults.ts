@@ -6,6 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { eventually, freePort, settle } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import fc from 'fast-check';
 import { IngressFixture, nginx, rule } from '../../../packages/ingress/test/ingress-fixture.ts';
 import { openConnection, type Message, type Outcome, type Protocol } from './client-connection.ts';
@@ -13,8 +14,7 @@ import { FaultyPods, points, receipt, type PodScript, type Visit } from './fault
 import { proxy } from './observed-ingress.ts';
 
 const HUNG_MS = 50_000;
-const seed = Number(process.env['SEED'] ?? 1);
-const runs = Number(process.env['RUNS'] ?? 15);
+const { seed, numRuns: runs } = propertyRuns(15);
 
 interface Question {
   readonly protocol: Protocol;

@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { ingresses, parseCidr } from '@naru/api';
 import { selfSignedCertificate } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import fc from 'fast-check';
 import { haproxy } from '../../../packages/ingress/src/native/haproxy.ts';
 import { nginx as nginxDialect } from '../../../packages/ingress/src/native/nginx.ts';
@@ -18,7 +19,7 @@ import { observedIngress, proxy } from './observed-ingress.ts';
 
 const run = promisify(execFile);
 const TLS = 'kubernetes.io/tls';
-const runs = { seed: Number(process.env['SEED'] ?? 1), numRuns: Number(process.env['RUNS'] ?? 15), endOnFailure: true };
+const runs = { ...propertyRuns(15), endOnFailure: true };
 
 await t.test('the log and the metrics show which hosts are native', async (t) => {
   await using fixture = await observedIngress();

@@ -1,6 +1,7 @@
 import type { FlowSchema } from '@naru/api';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import {
   mandatoryFlowSchemas,
   mandatoryPriorityLevels,
@@ -341,7 +342,7 @@ await t.test(
         }
         return set.seatsInUse === 0 && set.waiting === 0 && set.activeQueues === 0;
       }),
-      { seed: 1, numRuns: 300 },
+      propertyRuns(300),
     );
   },
 );

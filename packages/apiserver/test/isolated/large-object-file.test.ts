@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { collectGarbage, parseFlags, silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { newCachedObject, type CachedObject } from '../../src/cache/cached-object.ts';
 import { LargeObjectFile } from '../../src/cache/large-object-file.ts';
 import { apiserverFlags, toOptions } from '../../src/flags.ts';
@@ -67,7 +68,7 @@ await t.test(
   },
 );
 
-await t.test('objects on disk take no memory, and their space is reused once they are unreachable', async (t) => {
+await t.test('objects on disk take no memory, and their space is reused once they are unreachable', slow, async (t) => {
   using file = newFile(t.testdir());
   const bufferBytes = (): number => {
     // Buffers are freed in the background, and the next collection waits for that.

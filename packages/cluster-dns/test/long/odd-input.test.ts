@@ -1,3 +1,5 @@
 // The default suite's properties, with more runs.
-process.env['RUNS'] ??= '500';
+import { multiplyScale } from '@naru/testkit/scale';
+
+multiplyScale(10);
 await import('../odd-input.test.ts');

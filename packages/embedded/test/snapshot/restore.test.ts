@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { findCondition, type Node, type Pod, type ResourceQuota, type Service } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { ferryDefinition, podSpec, SnapshotFixture, workload, type Manifest } from './snapshot-fixture.ts';
@@ -82,7 +83,7 @@ await t.test('a restore recounts quota usage, which drops the charge for a refus
   t.strictSame(await used(), { pods: '1' });
 });
 
-await t.test('a deletion that waits for a finalizer can be undone, and resumed', async (t) => {
+await t.test('a deletion that waits for a finalizer can be undone, and resumed', slow, async (t) => {
   await fixture.create({ kind: 'Namespace', metadata: { name: 'sea' } });
   await fixture.create(ferryDefinition);
   await cluster.settle();
@@ -143,7 +144,7 @@ await t.test("a ServiceAccount's token and permissions follow the restore", asyn
   await t.resolves(robot.raw('GET', path));
 });
 
-await t.test('a later webhook is removed, even if its server hangs or is gone', async (t) => {
+await t.test('a later webhook is removed, even if its server hangs or is gone', slow, async (t) => {
   const restore = await fixture.checkpoint();
   const { cert, key, ca } = await cluster.issueCertificate({ hosts: ['127.0.0.1'] });
   // It never responds.
@@ -215,7 +216,7 @@ await t.test('after time has advanced, objects are restored, nodes stay Ready an
   t.strictSame(await names('Event'), []);
 });
 
-await t.test('nodes run or have failed as in the snapshot', async (t) => {
+await t.test('nodes run or have failed as in the snapshot', slow, async (t) => {
   await fixture.create(workload('DaemonSet', 'agent'));
   const healthy = await fixture.checkpoint();
   await cluster.stopNode('node-2');

@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { deployments, events, findCondition, namespaces, nodes, pods } from '@naru/api';
 import { inDefault, podOf, startTimed, workloadOf } from './timed-cluster.ts';
 
@@ -53,7 +54,7 @@ await t.test('a kubelet records an event only when it changes the Ready conditio
   t.equal((await recorded())['ready'], ready + 1);
 });
 
-await t.test('nodes that start together report an unchanged status at different times', async (t) => {
+await t.test('nodes that start together report an unchanged status at different times', slow, async (t) => {
   const { cluster, list } = await startTimed(t, { nodes: 8 });
   const reports = new Map<string, Set<number>>();
   for (let minute = 0; minute <= 14; minute++) {
@@ -105,33 +106,43 @@ for (const time of ['frozen', 'flowing'] as const)
   });
 
 // If this fails, a timer repeats in an idle cluster. Give it the kind `periodic`, or replace it with an event.
-await t.test('advancing an idle cluster by a day takes a single stop, with any kind of waiting workload', async (t) => {
-  const { cluster, client, create, recordStops } = await startTimed(t, { nodes: 2 });
-  const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
-  const projected = { sources: [{ serviceAccountToken: { path: 'token', expirationSeconds: 600 } }] };
-  const probed = { name: 'main', image: 'app', livenessProbe: { tcpSocket: { port: 80 } } };
-  const unset = { name: 'main', image: 'app', envFrom: [{ secretRef: { name: 'missing' } }] };
-  const web = podOf({ containers: [probed], volumes: [{ name: 'token', projected }] });
-  await create('Deployment', 'web', workloadOf({ replicas: 10 }, web));
-  await create('DaemonSet', 'agent', workloadOf({}, podOf({}, {}, 'agent')));
-  await create('StatefulSet', 'db', workloadOf({ serviceName: 'db' }, podOf({}, {}, 'db')));
-  await create('Service', 'web', { spec: { type: 'LoadBalancer', selector: { app: 'app' }, ports: [{ port: 80 }] } });
-  await create('PodDisruptionBudget', 'web', { spec: { minAvailable: 1, selector: { matchLabels: { app: 'app' } } } });
-  const scaleTargetRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };
-  await create('HorizontalPodAutoscaler', 'web', { spec: { scaleTargetRef, maxReplicas: 20 } });
-  await create('ResourceQuota', 'pods', { spec: { hard: { pods: '100' } } });
-  await cluster.settle();
-  await create('PersistentVolumeClaim', 'unbound', { spec: { ...claim, storageClassName: 'missing' } });
-  await create('Pod', 'unschedulable', podOf({ nodeSelector: { missing: 'label' } }, {}, 'other'));
-  await create('Pod', 'no-volume', podOf({ volumes: [{ name: 'v', secret: { secretName: 'missing' } }] }, {}, 'other'));
-  await create('Pod', 'no-variables', podOf({ containers: [unset] }, {}, 'other'));
-  await create('Namespace', 'stuck');
-  await create('ConfigMap', 'held', { metadata: { namespace: 'stuck', finalizers: ['example.com/hold'] } });
-  await client.delete(namespaces, 'stuck');
-  await cluster.advance('3h');
+await t.test(
+  'advancing an idle cluster by a day takes a single stop, with any kind of waiting workload',
+  slow,
+  async (t) => {
+    const { cluster, client, create, recordStops } = await startTimed(t, { nodes: 2 });
+    const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+    const projected = { sources: [{ serviceAccountToken: { path: 'token', expirationSeconds: 600 } }] };
+    const probed = { name: 'main', image: 'app', livenessProbe: { tcpSocket: { port: 80 } } };
+    const unset = { name: 'main', image: 'app', envFrom: [{ secretRef: { name: 'missing' } }] };
+    const web = podOf({ containers: [probed], volumes: [{ name: 'token', projected }] });
+    await create('Deployment', 'web', workloadOf({ replicas: 10 }, web));
+    await create('DaemonSet', 'agent', workloadOf({}, podOf({}, {}, 'agent')));
+    await create('StatefulSet', 'db', workloadOf({ serviceName: 'db' }, podOf({}, {}, 'db')));
+    await create('Service', 'web', { spec: { type: 'LoadBalancer', selector: { app: 'app' }, ports: [{ port: 80 }] } });
+    await create('PodDisruptionBudget', 'web', {
+      spec: { minAvailable: 1, selector: { matchLabels: { app: 'app' } } },
+    });
+    const scaleTargetRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };
+    await create('HorizontalPodAutoscaler', 'web', { spec: { scaleTargetRef, maxReplicas: 20 } });
+    await create('ResourceQuota', 'pods', { spec: { hard: { pods: '100' } } });
+    await cluster.settle();
+    await create('PersistentVolumeClaim', 'unbound', { spec: { ...claim, storageClassName: 'missing' } });
+    await create('Pod', 'unschedulable', podOf({ nodeSelector: { missing: 'label' } }, {}, 'other'));
+    await create(
+      'Pod',
+      'no-volume',
+      podOf({ volumes: [{ name: 'v', secret: { secretName: 'missing' } }] }, {}, 'other'),
+    );
+    await create('Pod', 'no-variables', podOf({ containers: [unset] }, {}, 'other'));
+    await create('Namespace', 'stuck');
+    await create('ConfigMap', 'held', { metadata: { namespace: 'stuck', finalizers: ['example.com/hold'] } });
+    await client.delete(namespaces, 'stuck');
+    await cluster.advance('3h');
 
-  const stops = recordStops();
-  await cluster.advance('1d');
-  t.same(stops, [cluster.now()]);
-  t.equal((await client.get(deployments, 'web', inDefault)).status?.availableReplicas, 10);
-});
+    const stops = recordStops();
+    await cluster.advance('1d');
+    t.same(stops, [cluster.now()]);
+    t.equal((await client.get(deployments, 'web', inDefault)).status?.availableReplicas, 10);
+  },
+);

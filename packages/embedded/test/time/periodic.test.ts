@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import {
   apiServices,
   deployments,
@@ -17,7 +18,7 @@ import {
 import { eventually, selfSignedCertificate } from '@naru/testkit';
 import { inDefault, podOf, startTimed, workloadOf } from './timed-cluster.ts';
 
-await t.test('a long advance does not delay periodic work that has something to do', async (t) => {
+await t.test('a long advance does not delay periodic work that has something to do', slow, async (t) => {
   const { cluster, client, create, align } = await startTimed(t);
   t.beforeEach(async () => await cluster.advance('10m'));
   const scaleTargetRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };

@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { configMaps, deployments, jobs, statefulSets } from '@naru/api';
 import { systemClock, type Clock } from '@naru/component';
 import { eventually, testEnvironment } from '@naru/testkit';
@@ -113,7 +114,7 @@ await t.test('settle and advance', async (t) => {
   });
 });
 
-await t.test('flowing time passes by itself, also after an advance', async (t) => {
+await t.test('flowing time passes by itself, also after an advance', slow, async (t) => {
   const { cluster, create, list } = await startTimed(t, { time: 'flowing' });
   await create('Job', 'long', jobOf({}, { 'runs-for': '1h' }));
   await cluster.advance('59m59.5s');

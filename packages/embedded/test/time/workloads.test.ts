@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { cronJobs, deployments, events, findCondition, jobs, namespaces, pods } from '@naru/api';
 import { SharedInformerFactory } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
@@ -97,7 +98,7 @@ await t.test('deadlines and TTLs pass at their exact time', async (t) => {
   });
 });
 
-await t.test('with frozen time, retries happen without settle or advance', async (t) => {
+await t.test('with frozen time, retries happen without settle or advance', slow, async (t) => {
   const { cluster, client, create, list } = await startTimed(t);
   const frozenMs = cluster.now();
   // The ReplicaSet controller fails to create pods until the ServiceAccount exists, and no event tells it of that.
@@ -122,7 +123,7 @@ await t.test('with frozen time, retries happen without settle or advance', async
   t.equal(cluster.now(), frozenMs);
 });
 
-await t.test('with frozen time, a seed repeats the names, UIDs and nodes of pods', async (t) => {
+await t.test('with frozen time, a seed repeats the names, UIDs and nodes of pods', slow, async (t) => {
   const rollOut = async (seed: number): Promise<string[]> => {
     const { cluster, client, create, list } = await startTimed(t, { nodes: 3, seed });
     await create('Deployment', 'web', workloadOf({ replicas: 10 }));

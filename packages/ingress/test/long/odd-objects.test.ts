@@ -1,3 +1,5 @@
 // The default suite's properties, with more runs.
-process.env['RUNS'] ??= '100';
+import { multiplyScale } from '@naru/testkit/scale';
+
+multiplyScale(5);
 await import('../odd-objects.test.ts');

@@ -1,3 +1,5 @@
 // The default suite's property, with more runs.
-process.env['RUNS'] ??= '300';
+import { multiplyScale } from '@naru/testkit/scale';
+
+multiplyScale(3);
 await import('../network-policy-model.test.ts');

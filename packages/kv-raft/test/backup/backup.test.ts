@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { backupBytes, encodeBackup, openBackup, type BackupSource } from '../../src/backup/backup-file.ts';
 
 async function* piecesOf(bytes: Buffer, size: number): AsyncGenerator<Uint8Array> {
@@ -31,7 +32,7 @@ await t.test('a backup round-trips its content, and ends with a checksum where e
       const sum = createHash('sha256').update(bytes.subarray(0, -32)).digest();
       return sum.equals(bytes.subarray(-32)) && (await open(bytes)).equals(content);
     }),
-    { seed: 1, numRuns: 50 },
+    propertyRuns(50),
   );
 });
 
@@ -43,7 +44,7 @@ await t.test('a corrupt or truncated backup is refused', async (t) => {
       damaged[at] = (damaged[at] ?? 0) ^ difference;
       await t.rejects(open(damaged), { message: /expected sha256/u });
     }),
-    { seed: 1, numRuns: 50 },
+    propertyRuns(50),
   );
   await t.rejects(open(bytes.subarray(0, 512)), { message: /the trailing checksum is missing/u });
   await t.rejects(open(bytes.subarray(0, 544)), { message: /expected sha256/u });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns, scaled } from '@naru/testkit/scale';
 import { metaChecksum, metaOffsets } from '../../src/backup/bolt-format.ts';
 import { BoltReader, TREE_DEPTH_MAX, type BoltSource } from '../../src/backup/bolt-reader.ts';
 import { writeBolt, type BoltBuckets } from '../../src/backup/bolt-writer.ts';
@@ -45,7 +46,7 @@ await t.test('a bbolt file round-trips its buckets, and every branch page has at
     assert.deepEqual([read(file, 'a'), read(file, 'absent')], [[], []]);
     assert(branchesOf(file).every((page) => page.readUInt16LE(10) >= 2));
   });
-  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 60 }));
+  t.doesNotThrow(() => fc.assert(property, propertyRuns(60)));
 });
 
 await t.test('the newer meta page is used, unless it is damaged', async (t) => {
@@ -103,8 +104,8 @@ await t.test('a database with any byte changed is read, or refused with a messag
       refused++;
     });
   });
-  await fc.assert(property, { seed: 1, numRuns: 600 });
-  t.ok(refused > 50);
+  await fc.assert(property, propertyRuns(600));
+  t.ok(refused > scaled(50));
 });
 
 await t.test('other databases, huge revisions and more data than memory are refused', async (t) => {

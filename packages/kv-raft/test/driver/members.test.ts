@@ -1,6 +1,7 @@
 import { globSync } from 'node:fs';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { LocalCluster, patiently } from './local-cluster.ts';
 
 await t.test('three members on localhost', async (t) => {
@@ -85,7 +86,7 @@ await t.test('a member that lags behind the compacted log receives a snapshot, a
   t.ok(cluster.get(away).member.status().appliedIndex > 300);
 });
 
-await t.test('a few large entries also trigger a snapshot', async (t) => {
+await t.test('a few large entries also trigger a snapshot', slow, async (t) => {
   const directory = t.testdir();
   await using cluster = await LocalCluster.start({ size: 1, directory });
   const { member } = cluster.get(await cluster.leader());

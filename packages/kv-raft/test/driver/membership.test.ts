@@ -1,5 +1,6 @@
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { MemberRemovedError, type MemberInfo, type MembershipChange } from '../../src/consensus.ts';
 import { joinCluster } from '../../src/driver/admission.ts';
 import { checkReconfiguration, HEALTH_INTERVAL_MS } from '../../src/driver/reconfiguration.ts';
@@ -159,7 +160,7 @@ await t.test('a change that waited for another is checked against the new member
   await cluster.open('m2', ['m1', 'm2']);
 });
 
-await t.test('a member publishes its name again if the proposal is lost', async (t) => {
+await t.test('a member publishes its name again if the proposal is lost', slow, async (t) => {
   const lost = new Set<bigint>();
   const loses = ({ type, from }: Message): boolean => {
     if (type !== 'MsgProp' || lost.has(from)) return false;

@@ -6,6 +6,7 @@ import type { KeyValue, WatchEvent } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import type { Disk, FileReader } from '../../src/disk/disk.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { unsyncedDisk } from '../../src/disk/unsynced-disk.ts';
@@ -119,7 +120,7 @@ for (const [name, request] of Object.entries(requests))
     t.same((await store.paced(t, () => request(store.client, revision))).map(textOf), values);
   });
 
-await t.test('the reads of a snapshot and of a hash are spread over many turns', async (t) => {
+await t.test('the reads of a snapshot and of a hash are spread over many turns', slow, async (t) => {
   await using store = await SlowStore.start(t);
   await store.putAll();
   await store.paced(t, () => store.takeSnapshot());
@@ -128,7 +129,7 @@ await t.test('the reads of a snapshot and of a hash are spread over many turns',
   t.match(hashed, /"hash":\d+/u);
 });
 
-await t.test('the reads of small old versions are spread over many turns', async (t) => {
+await t.test('the reads of small old versions are spread over many turns', slow, async (t) => {
   await using store = await SlowStore.start(t);
   const revision = await store.putAll(450);
   for (let i = 0; i < 8; i++) await store.putAll(480);

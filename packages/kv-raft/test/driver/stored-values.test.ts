@@ -2,6 +2,7 @@ import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { readStoppedCluster } from '../../src/backup/stopped-cluster.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { MIB, SingleMember } from './single-member.ts';
@@ -44,7 +45,7 @@ await t.test('a member fails when its snapshot reads a damaged value from the lo
   await t.rejects(member.restart(), { name: 'WalCorruptError' });
 });
 
-await t.test('damage to a segment that a snapshot covers does no harm', async (t) => {
+await t.test('damage to a segment that a snapshot covers does no harm', slow, async (t) => {
   await using member = await SingleMember.start(t.testdir(), ['--snapshot-count=20']);
   for (const key of 'abcde') await member.put(key, MIB);
   await takeSnapshot(member);
@@ -73,7 +74,7 @@ await t.test(
   },
 );
 
-await t.test('the scratch files of earlier releases are removed, and no value is written twice', async (t) => {
+await t.test('the scratch files of earlier releases are removed, and no value is written twice', slow, async (t) => {
   await using member = await SingleMember.start(t.testdir({ member: { scratch: 'x', 'log-scratch': 'x' } }));
   for (const key of 'abcdef') await member.put(key, MIB);
   await member.client.put({ key: Buffer.from('a'), ignoreValue: true });

@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { collectGarbage } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import { MemoryReclaimer } from '../../src/server/memory-reclaimer.ts';
@@ -35,7 +36,7 @@ await t.test(
   },
 );
 
-await t.test('a collection returns memory to the operating system', async (t) => {
+await t.test('a collection returns memory to the operating system', slow, async (t) => {
   const clock = new VirtualClock();
   using reclaimer = new MemoryReclaimer({ clock, appliedIndex: () => 1, sizeBytes: () => 0, collect: collectGarbage });
   let garbage: string[] | undefined = Array.from({ length: 400_000 }, (_, i) =>

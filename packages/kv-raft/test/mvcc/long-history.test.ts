@@ -5,7 +5,7 @@ import { MvccStore } from '../../src/mvcc/store.ts';
 import { hashKeySpace } from '../../src/state-machine/key-space-hash.ts';
 import { readSnapshot, writeSnapshot } from '../../src/state-machine/snapshot-stream.ts';
 
-/** The hash that release 65c707a0 computes for the store below. */
+/** The hash that release 0.2.0 computes for the store below. */
 const RELEASED_HASH = 2_219_982_107;
 
 await t.test('the history of one key is hashed and written in parts, in the released format', async (t) => {

@@ -1,6 +1,7 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns, scaled } from '@naru/testkit/scale';
 import { LeaseStore } from '../../src/lease/lease-store.ts';
 import { CommandEncoder, decodeProposal, type Command } from '../../src/state-machine/command.ts';
 import type { Operation, OperationResult, RangeOperation, Refusal } from '../../src/mvcc/operation.ts';
@@ -168,7 +169,7 @@ await t.test('a store answers as the model does, at every revision, after any op
       }
       compareAll(strict, store, model);
     }),
-    { seed: 1, numRuns: 300 },
+    propertyRuns(300),
   );
   t.pass('no counterexample');
 });
@@ -189,7 +190,7 @@ await t.test('a snapshot restores the whole store at any stage of a compaction',
       strict.same(Buffer.concat(payloads(store)).toString('hex'), Buffer.concat(before).toString('hex'), 'compacted');
       strict.same(Buffer.concat(payloads(restored)).toString('hex'), Buffer.concat(before).toString('hex'), 'restored');
     }),
-    { seed: 1, numRuns: 200 },
+    propertyRuns(200),
   );
   t.pass('no counterexample');
 });
@@ -282,9 +283,9 @@ await t.test(
           strict.equal(store.sources.retained.size, 0, 'left in the archive');
         },
       ),
-      { seed: 1, numRuns: 200 },
+      propertyRuns(200),
     );
-    t.ok(archived > 100, `${archived} sources`);
+    t.ok(archived > scaled(100), `${archived} sources`);
   },
 );
 
@@ -309,7 +310,7 @@ await t.test('after a snapshot and the pending compaction, the store needs no ol
         compareAll(strict, store, model);
       },
     ),
-    { seed: 1, numRuns: 100 },
+    propertyRuns(100),
   );
   t.pass('no counterexample');
 });
@@ -346,7 +347,7 @@ await t.test('commands round-trip through their encoding', async (t) => {
     fc.property(validTxn, (txn) => {
       strict.same(decodeProposal(encoder.encode(txn)).command, txn, 'txn');
     }),
-    { seed: 1, numRuns: 300 },
+    propertyRuns(300),
   );
 });
 

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { ByteWriter, DecodeError } from '../../src/codec/bytes.ts';
 import { decodeMessage, FRAME_BYTES_MAX, FrameDecoder, writeFrame } from '../../src/peer/message-codec.ts';
 import { emptyConfState, encodeConfChange } from '../../src/raft/conf-change.ts';
@@ -76,7 +77,7 @@ await t.test('malformed frames throw only a DecodeError', async (t) => {
       }
     },
   );
-  fc.assert(property, { seed: 1, numRuns: 5000 });
+  fc.assert(property, propertyRuns(5000));
   const long = Buffer.alloc(4);
   long.writeUInt32BE(FRAME_BYTES_MAX + 1);
   t.throws(() => new FrameDecoder().push(long), DecodeError, 'an oversized length prefix allocates no buffer');

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { scaled, testSeed } from '@naru/testkit/scale';
 import { encodeConfChange, type ConfChangeSingle } from '../../src/raft/conf-change.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { Cluster, voters, type Node } from './cluster.ts';
@@ -216,14 +217,14 @@ function runSchedule(schedule: readonly Action[]): { readonly cluster: Cluster; 
   return { cluster, checker };
 }
 
-const numRuns = Number(process.env['PROPERTY_RUNS'] ?? 150);
+const numRuns = scaled(150, 50);
 
 await t.test('no schedule of messages, timeouts, writes and crashes breaks a safety property', async (t) => {
   let applied = 0;
   const property = fc.property(actions({ withConf: true }), (schedule) => {
     applied = Math.max(applied, runSchedule(schedule).checker.appliedCount);
   });
-  fc.assert(property, { seed: 1, numRuns });
+  fc.assert(property, { seed: testSeed, numRuns });
   t.ok(applied > 20, `at most ${applied} entries applied in one run`);
 });
 
@@ -247,6 +248,6 @@ await t.test('after any schedule, a healed network elects a leader and the membe
       if (lastIndex !== leader.raft.status.lastIndex || appliedIndex !== lastIndex) throw new Error(`${id} is behind`);
     }
   });
-  fc.assert(property, { seed: 1, numRuns });
+  fc.assert(property, { seed: testSeed, numRuns });
   t.pass();
 });

@@ -1,6 +1,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { BATCH_PATH } from '@naru/etcd';
 import type { AuthOperation } from '../../src/auth/auth-operation.ts';
 import { KeySet } from '../../src/auth/permission.ts';
@@ -195,7 +196,7 @@ await t.test("a user's merged permission ranges agree with a check of each key",
       if (inAsked.length === 0) return true;
       return set.covers(asked) === (all && (asked.end !== '\0' || held.some((range) => range.end === '\0')));
     }),
-    { seed: 1, numRuns: 2000 },
+    propertyRuns(2000),
   );
 });
 

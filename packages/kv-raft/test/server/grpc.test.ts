@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { connect, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { BATCH_PATH, grpcCodes } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
@@ -202,7 +203,7 @@ await t.test('invalid calls get the status codes of gRPC and etcd', async (t) =>
   }
 });
 
-await t.test('a server stops even if clients connect while it drains', async (t) => {
+await t.test('a server stops even if clients connect while it drains', slow, async (t) => {
   const ending = await startTestServer();
   const { hostname, port } = new URL(ending.url);
   const open = (begin: Buffer): Socket => {

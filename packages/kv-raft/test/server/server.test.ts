@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { prefixRangeEnd, type WatchResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually, VirtualClock } from '@naru/testkit';
@@ -222,7 +223,7 @@ await t.test('a store over its quota refuses puts, and recovers after deletes an
   t.equal((await server.fetch('/health')).status, 200);
 });
 
-await t.test('a slow watch client uses bounded memory, and eventually receives every event', async (t) => {
+await t.test('a slow watch client uses bounded memory, and eventually receives every event', slow, async (t) => {
   await using server = await startTestServer();
   await using client = new EtcdClient({ endpoints: [server.url] });
   const socket = connect(Number(new URL(server.url).port), '127.0.0.1');

@@ -1,6 +1,7 @@
 // Small and damaged disks. A member that exits, as on a write to a full disk, fails the test.
 import assert from 'node:assert/strict';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import type { KvServer } from '../../src/server/kv-server.ts';
 import type { Host } from './host.ts';
 import { Simulation } from './simulation.ts';
@@ -171,7 +172,7 @@ await t.test('a follower deletes a snapshot from a deposed leader, and has room 
   t.equal(lagging.disk.paths().filter((each) => each.includes('/snap/')).length, 1);
 });
 
-await t.test('no invariant is violated on small disks that are damaged and lose power', async (t) => {
+await t.test('no invariant is violated on small disks that are damaged and lose power', slow, async (t) => {
   const faults = ['small-disk', 'live-rot', 'crash'];
   const report = await new Simulation({ seed: 2, members: 3, faults, durationMs: 6000 }).run();
   t.ok(report.snapshotsRestored > 0);

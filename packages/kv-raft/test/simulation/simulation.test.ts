@@ -1,16 +1,17 @@
 // Whole members on simulated disk, network and clock. A failure names its seed; `npm run sim -- --seed N` runs it again.
 import t from '@naru/testkit/tap';
+import { scaled, slow, testSeeds } from '@naru/testkit/scale';
 import { checkFixedSeeds } from './fixed-seeds.ts';
 import { Simulation } from './simulation.ts';
 import { ThreeMembers } from './three-members.ts';
 
 await t.test('no invariant is violated under the faults of fixed seeds, and the cluster recovers', async (t) => {
-  const [first] = await checkFixedSeeds(t, 5);
+  const [first] = await checkFixedSeeds(t, scaled(5));
   t.strictSame(await new Simulation({ seed: 1 }).run(), first, 'the same seed gives the same run');
 });
 
 await t.test('a member that has lost its files is refused and replaced, and no write is lost', async (t) => {
-  for (const seed of [1, 2]) {
+  for (const seed of testSeeds(2)) {
     const report = await new Simulation({ seed, members: 3, faults: ['wipe'], durationMs: 4000 }).run();
     t.ok(report.wiped > 0, `seed ${seed}`);
   }
@@ -18,6 +19,7 @@ await t.test('a member that has lost its files is refused and replaced, and no w
 
 await t.test(
   'a member catches up from a snapshot despite its uncommitted tail, or a tight disk and a new leader',
+  slow,
   async (t) => {
     for (const options of [
       { seed: 3, faults: ['lost-tail', 'slow-write'] },

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { SeededRandom, SimulatedDisk, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { testSeeds } from '@naru/testkit/scale';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { readEntry } from '../../src/raft/entry-archive.ts';
 import type { Entry } from '../../src/raft/message.ts';
@@ -291,7 +292,7 @@ await t.test('the WAL on a simulated disk', async (t) => {
   });
 
   await t.test('acknowledged entries survive a crash at any moment', async (t) => {
-    for (let seed = 1; seed <= 150; seed++) {
+    for (const seed of testSeeds(150, 30)) {
       const { clock, random, disk, options } = setUp(seed, [0, 3]);
       const wal = await run(clock, Wal.create(options, metadata));
       let acknowledged = 0;

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
+import { propertyRuns } from '@naru/testkit/scale';
 import { contains, type KeyRange } from '../../src/mvcc/operation.ts';
 import { LoggedStore, newArchive } from '../mvcc/memory-sources.ts';
 import { SnapshotLoader, snapshotPayloads } from '../../src/state-machine/snapshot.ts';
@@ -272,7 +273,7 @@ await t.test('every watcher receives its events once, in order and in whole revi
       for (const each of actions) world.run(each);
       world.settle();
     }),
-    { seed: 1, numRuns: 500 },
+    propertyRuns(500),
   );
   t.pass('no counterexample');
 });
@@ -431,7 +432,7 @@ await t.test('the range index agrees with a linear search', async (t) => {
         }
       }
     }),
-    { seed: 1, numRuns: 300 },
+    propertyRuns(300),
   );
   t.pass('no counterexample');
 });

@@ -1,3 +1,5 @@
 // The default suite's histories, with more seeds.
-process.env['NARU_TEST_SEEDS'] ??= '16';
+import { multiplyScale } from '@naru/testkit/scale';
+
+multiplyScale(3);
 await import('../requeue.test.ts');

@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
+import { scaled } from '@naru/testkit/scale';
 import {
   checkLinearizability,
   checkRevisionOrder,
@@ -11,7 +12,7 @@ import {
 import { simulate, Store } from './kv-simulator.ts';
 import { byKey, testSimulatedHistories, whole } from './simulated-histories.ts';
 
-await testSimulatedHistories(t, { correctSeeds: 4, faultySeeds: 3 });
+await testSimulatedHistories(t, { correctSeeds: scaled(4), faultySeeds: 3 });
 
 await t.test('a lease that expires early is detected', async (t) => {
   const store = new Store();
@@ -90,8 +91,8 @@ await t.test('the checker judges the classic histories of a register', async (t)
 });
 
 await t.test('long histories are checked in a bounded number of steps', async (t) => {
-  const { history, store } = simulate({ seed: 7, operations: 12_000, clients: 8, keys: 10, lost: 0.01 });
-  t.ok(history.length >= 10_000, `${history.length} operations`);
+  const { history, store } = simulate({ seed: 7, operations: scaled(12_000), clients: 8, keys: 10, lost: 0.01 });
+  t.ok(history.length >= scaled(10_000), `${history.length} operations`);
   const { problems, resolved } = checkRevisionOrder(history, store.log);
   t.same(problems, []);
   const wholly = whole(resolved, resolved, 1_000_000);
