@@ -64,7 +64,7 @@ async function rules(name: string, check: () => readonly string[] | Promise<read
   return { name, ok: problems.length === 0, output: problems.join('\n'), seconds };
 }
 
-const outcomes = await Promise.all([
+const checks = [
   run('format', bin('oxfmt'), ['--check', ...dirs]),
   run('lint', bin('oxlint'), ['--type-aware', '--quiet', ...dirs]),
   types('types', 'tsconfig.json'),
@@ -73,9 +73,10 @@ const outcomes = await Promise.all([
   rules('boundaries', async () => await checkBoundaries(root)),
   rules('links', () => checkLinks(root)),
   rules('regular-expressions', () => checkRegularExpressions(root)),
-]);
-for (const { name, ok, output, seconds } of outcomes) {
-  process.stdout.write(`${ok ? 'ok    ' : 'FAILED'} ${name} (${seconds.toFixed(1)} s)\n`);
-  if (!ok) process.stdout.write(`${output.trimEnd()}\n`);
-}
-process.exitCode = outcomes.every(({ ok }) => ok) ? 0 : 1;
+];
+for (const check of checks)
+  void check.then(({ name, ok, output, seconds }) => {
+    process.stdout.write(`${ok ? 'ok    ' : 'FAILED'} ${name} (${seconds.toFixed(1)} s)\n`);
+    if (!ok) process.stdout.write(`${output.trimEnd()}\n`);
+  });
+process.exitCode = (await Promise.all(checks)).every(({ ok }) => ok) ? 0 : 1;

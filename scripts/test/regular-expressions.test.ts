@@ -2,6 +2,9 @@ import t from '@naru/testkit/tap';
 import { backtrackingOf } from '../backtracking.ts';
 import { checkRegularExpressions } from '../regular-expressions.ts';
 
+// Node warns that `stripTypeScriptTypes` is experimental.
+process.removeAllListeners('warning');
+
 await t.test('a superlinear expression is refused, and its linear form is accepted', async (t) => {
   for (const [slow, linear] of [
     [/^0*(\d*)$/u, /^0*([1-9]\d*)?$/u],

@@ -7,6 +7,7 @@ import { basename, join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { machineLimits } from '../../machine-limits.ts';
+import { revisionOf } from '../../passed-tests.ts';
 import { readTap } from '../../tap-report.ts';
 import { endHung, runTogether, type FileOutput } from '../../test-process.ts';
 import { stagesOf, testFileAt } from '../../test-suites.ts';
@@ -46,6 +47,11 @@ const sources = {
     t.teardown(() => globalThis.events.push('teardown'));
     await t.test('has a directory', async (t) => t.match(t.testdir(), /teardown.mjs-[0-9]+-has-a-directory$/));`,
   'after-teardown': `await t.test('runs in the same process', async (t) => t.strictSame(globalThis.events, ['teardown']));`,
+  sized: `
+    const { scaled, slow, testSeed } = await import('${import.meta.resolve('@naru/testkit/scale')}');
+    await t.test('the slow test', slow, async (t) => t.ok(true));
+    await t.test('the quick test', async (t) => t.equal(scaled(100) + testSeed, Number(process.env.EXPECTED)));`,
+  sleeps: `await t.test('sleeps', async (t) => t.resolves(new Promise((resolve) => setTimeout(resolve, 2600))));`,
   throws: `throw new Error('thrown on import');`,
 };
 for (const [name, source] of Object.entries(sources))
@@ -56,11 +62,11 @@ const pathOf = (name: Name): string => join(dir, `${name}.mjs`);
 
 async function run(
   names: readonly Name[],
-  { CI, flags = [] }: { readonly CI: string; readonly flags?: readonly string[] },
+  { flags = [], ...env }: { readonly CI: string; readonly EXPECTED?: string; readonly flags?: readonly string[] },
 ): Promise<{ readonly code: number; readonly lines: readonly string[] }> {
   const args = [join(import.meta.dirname, '..', '..', 'test.ts'), ...flags, ...names.map(pathOf)];
   const { code, stdout } = await runProgram(process.execPath, args, {
-    env: { ...process.env, CI },
+    env: { ...process.env, ...env },
     allowFailure: true,
   });
   return { code, lines: stdout.replaceAll(`${dir}/`, '').trimEnd().split('\n') };
@@ -85,7 +91,7 @@ await t.test('skips at any depth are listed with their reasons, and do not count
 
 await t.test('a run in which nothing passed fails', async (t) => {
   const { code, lines } = await run(['file'], { CI: '' });
-  t.match(lines[0], /^skip +file\.mjs/u);
+  t.match(lines[1], /^\[1\/1\] skip file\.mjs \(1 file, /u);
   t.equal(lines.at(-1), '0 passed, 0 failed, 1 skipped');
   t.equal(code, 1);
 });
@@ -102,6 +108,8 @@ await t.test('in CI a skip fails, unless it is a limit of the machine', async (t
 
 await t.test('a failure, a crash and a file without tests fail; quoted TAP is not counted', async (t) => {
   const { code, lines } = await run(['fails', 'crashes', 'silent'], { CI: '' });
+  t.match(lines.slice(1, 4), [/ FAILED /u, / FAILED /u, / FAILED /u], 'the progress comes first');
+  t.match(lines.join('\n'), /\nFAILED fails\.mjs\n {4}TAP version 14\n/u, 'the whole output follows');
   t.ok(lines.includes('    not ok 1 - quotes TAP'), 'the failure is repeated at the end');
   t.match(lines.at(-1), /^[01] passed, 3 failed, 0 skipped$/u);
   t.equal(code, 1);
@@ -111,6 +119,53 @@ await t.test('--resume leaves out the files that passed, but not those that fail
   // The tests above have run these files.
   const { lines } = await run(['passes', 'fails', 'file'], { CI: '', flags: ['--resume', '--list'] });
   t.strictSame(lines, ['fails.mjs', 'file.mjs']);
+  for (const setting of ['--scale=2', '--seed=2'])
+    t.same((await run(['passes'], { CI: '', flags: ['--resume', '--list', setting] })).lines, ['passes.mjs'], setting);
+});
+
+await t.test('a result is keyed by the commit, and by the content of changed and untracked files', async (t) => {
+  const cwd = t.testdir({ a: '1', '.gitignore': 'ignored' });
+  const git = async (...args: readonly string[]): Promise<unknown> =>
+    await runProgram('git', ['-C', cwd, '-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args]);
+  t.equal(revisionOf(cwd), undefined, 'the repository of a parent directory does not count');
+  await git('init');
+  await git('add', '.');
+  await git('commit', '--message=first');
+  const revisions = [revisionOf(cwd)];
+  await writeFile(join(cwd, 'ignored'), '');
+  t.equal(revisionOf(cwd), revisions[0]);
+  for (const change of [
+    async () => await writeFile(join(cwd, 'a'), '2'),
+    async () => await writeFile(join(cwd, 'a'), '3'),
+    async () => await git('commit', '--all', '--message=second'),
+    async () => await writeFile(join(cwd, 'b'), '1'),
+    async () => await writeFile(join(cwd, 'b'), '2'),
+    async () => await rm(join(cwd, 'a')),
+  ]) {
+    await change();
+    revisions.push(revisionOf(cwd));
+  }
+  t.equal(new Set(revisions).size, revisions.length);
+});
+
+await t.test(
+  'below scale 1, slow tests are left out and files over the budget are named; CI refuses that',
+  async (t) => {
+    const flags = ['--scale=0.1', '--seed=5'];
+    const quick = await run(['sized', 'sleeps'], { CI: '', EXPECTED: '15', flags });
+    t.match(quick.lines.join('\n'), /files above the budget of 2\.5 s:\n(?:.*\n)? +[\d.]+ s {2}sleeps\.mjs$/mu);
+    t.match(quick.lines.slice(-2), [/^left out: 1 slow test;/u, '2 passed, 0 failed, 0 skipped']);
+    t.equal((await run(['sized'], { CI: '', EXPECTED: '101' })).lines.at(-1), '2 passed, 0 failed, 0 skipped');
+    t.equal((await run(['sized'], { CI: 'true', EXPECTED: '15', flags })).code, 1);
+  },
+);
+
+await t.test('a line stands for a package, or with --verbose for a file', async (t) => {
+  const flags = ['packages/api/test/ip.test.ts', 'packages/api/test/meta.test.ts'];
+  const { lines } = await run([], { CI: '', flags });
+  t.match(lines.slice(0, 2), [/^running 2 test files \(commit \w+/u, /^\[1\/1\] ok api \(2 files, [\d.]+ s\)$/u]);
+  const verbose = await run([], { CI: '', flags: [...flags, '--verbose'] });
+  t.match(verbose.lines.slice(1, 3), [/^\[1\/2\] ok packages\/api\/test\/ip\./u, /^\[2\/2\] ok .*\/meta\./u]);
 });
 
 await t.test('--coverage reports the lines that ran, for the package of the test only', async (t) => {
@@ -122,7 +177,7 @@ await t.test('--coverage reports the lines that ran, for the package of the test
 });
 
 await t.test('an unknown flag or area exits 2', async (t) => {
-  for (const flags of [['--slow'], ['--long', 'no-such-area']])
+  for (const flags of [['--slow'], ['--scale=0'], ['--long', 'no-such-area']])
     t.equal((await run([], { CI: '', flags })).code, 2, flags.join(' '));
 });
 
