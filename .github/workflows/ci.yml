@@ -16,7 +16,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # Together, these run what .ci/run does. scripts/test/workflow.test.ts checks that no file is left out.
+  # With `check`, these run what .ci/run does. scripts/test/workflow.test.ts checks that no file is left out.
   test:
     strategy:
       fail-fast: false
@@ -34,6 +34,19 @@ jobs:
       image: ${{ matrix.image || 'node:24-bookworm' }}
       minutes: 45
 
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: '24'
+      - run: npm run check
+
+  # test/conformance is left out: it needs upstream's test program and images, which this repository does not build.
   long:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     strategy:
@@ -41,7 +54,6 @@ jobs:
       matrix:
         areas:
           - packages scripts compat
-          - conformance
           - e2e
           - high-availability
           - interop
