@@ -3,11 +3,10 @@ import { mock } from 'node:test';
 import { startCluster } from '@naru/naru';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { slow } from '@naru/testkit/scale';
 
 const HOUR_MS = 3_600_000;
 
-await t.test('the clock flows by default, also under fake timers', slow, async (t) => {
+await t.test('the clock flows by default, also under fake timers', async (t) => {
   await using flowing = await startCluster({ nodes: 0 });
   const realMs = Date.now();
   mock.timers.enable({ apis: ['Date', 'setTimeout', 'setInterval', 'setImmediate'], now: 0 });

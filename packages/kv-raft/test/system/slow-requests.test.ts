@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from '@naru/testkit/tap';
-import { slow } from '@naru/testkit/scale';
 import { collectGarbage } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { startTestServer } from '../server/test-server.ts';
@@ -22,7 +21,7 @@ const post = (path: string, headers: string): string => `POST ${path} HTTP/1.1\r
 const chunked = 'transfer-encoding: chunked';
 const chunk = (text: string): string => `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
 
-await t.test('an incomplete request times out, but a watch stays open', slow, async (t) => {
+await t.test('an incomplete request times out, but a watch stays open', async (t) => {
   await using server = await startTestServer({ requestTimeoutMs: REQUEST_TIMEOUT_MS });
   const slow = await open(server.url);
   const watch = await open(server.url);
@@ -38,7 +37,7 @@ await t.test('an incomplete request times out, but a watch stays open', slow, as
   watch.socket.destroy();
 });
 
-await t.test('a body in one-byte chunks needs no more memory than a single chunk', slow, async (t) => {
+await t.test('a body in one-byte chunks needs no more memory than a single chunk', async (t) => {
   await using server = await startTestServer();
   const { socket, received } = await open(server.url);
   const used = (): number => {

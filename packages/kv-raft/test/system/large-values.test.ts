@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { existsSync, globSync, readlinkSync } from 'node:fs';
 import t from '@naru/testkit/tap';
-import { slow } from '@naru/testkit/scale';
 import { collectGarbage } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import type { Disk } from '../../src/disk/disk.ts';
@@ -26,7 +25,6 @@ const keys = Array.from({ length: 100 }, (_, i) => `key-${i}`);
 
 await t.test(
   'values stay on disk when they are written, read and reloaded, and a stop closes their files',
-  slow,
   async (t) => {
     await using member = await SingleMember.start(t.testdir(), ['--snapshot-count=60']);
     const before = usedBytes();
@@ -43,7 +41,7 @@ await t.test(
   },
 );
 
-await t.test('a stop during the corruption check closes the files', slow, async (t) => {
+await t.test('a stop during the corruption check closes the files', async (t) => {
   let onRead = (): void => undefined;
   const disk: Disk = {
     ...nodeDisk,
