@@ -25,6 +25,17 @@ const suiteOfArea: Readonly<Record<string, Suite>> = {
 };
 
 /**
+ * The default files of these areas share a process, in which the sources that they have in common are loaded and compiled once. Any other
+ * area has its own.
+ */
+const sharedProcesses: readonly (readonly string[])[] = [
+  ['api', 'apiserver', 'cel', 'client', 'component', 'etcd-client'],
+  ['embedded', 'explorer', 'integration', 'testing'],
+  ['cluster-dns', 'controller-manager', 'ingress', 'kube-proxy', 'kubelet', 'metrics-server', 'scheduler'],
+  ['bundler', 'dashboard', 'kv-raft', 'naru', 'node', 'scripts', 'testkit'],
+];
+
+/**
  * An emulator needs the host's cores for itself, and so does a failover between four machines. So does Compose: its containers share
  * one cgroup, to which the kernel gives as much CPU as to each detached process of another test's cluster.
  */
@@ -49,7 +60,7 @@ export interface TestFile {
 
 /**
  * Classifies a file by its path from the root. The tests of a package, or of `test/integration`, belong to the default suite and share
- * a process, except those in its `isolated/`, `system/` and `long/` directories. @throws Error for a directory in `test/` that has no suite
+ * a process with others, except those in its `isolated/`, `system/` and `long/` directories. @throws Error for a directory in `test/` that has no suite
  */
 export function testFileAt(path: string): TestFile {
   const [, area] = /^test\/([^/]+)/u.exec(path) ?? [];
@@ -63,8 +74,9 @@ export function testFileAt(path: string): TestFile {
   const [, owner = path, directory] =
     /^(packages\/[^/]+|scripts)\/test\/([^/]+)/u.exec(path) ?? /^(test\/integration)\/([^/]+)/u.exec(path) ?? [];
   const suite = directory === 'system' || directory === 'long' ? directory : 'default';
-  const processKey = suite === 'default' && directory !== 'isolated' ? owner : path;
-  return { path, suite, area: basename(owner), processKey };
+  const name = basename(owner);
+  const sharedKey = sharedProcesses.find((areas) => areas.includes(name))?.join(' ') ?? owner;
+  return { path, suite, area: name, processKey: suite === 'default' && directory !== 'isolated' ? sharedKey : path };
 }
 
 export function allTestFiles(): readonly TestFile[] {
