@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ProcessCluster } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { onPath } from '../../scripts/programs.ts';
@@ -18,7 +19,7 @@ const shell = new ShellSession({
 
 await using cluster = await ProcessCluster.create();
 
-await t.test('naru status exits with status 1 if no cluster is running', async (t) => {
+await t.test('naru status exits with status 1 if no cluster is running', slow, async (t) => {
   t.match(await cluster.naruResult('status'), { code: 1, stderr: /^naru: no cluster is running in /u });
 });
 

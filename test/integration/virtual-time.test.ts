@@ -72,7 +72,7 @@ await t.test('an informer sees each run of a CronJob, without an error or a reli
   await cluster.delete('CronJob/hourly');
 });
 
-await t.test('a token expires in cluster time, but certificates outlast 400 days', async (t) => {
+await t.test('a token expires in cluster time, but certificates outlast 400 days', slow, async (t) => {
   const issue = async (): Promise<CoreV1Api> => {
     const body = { spec: { audiences: [], expirationSeconds: 600 } };
     const { status } = await core.createNamespacedServiceAccountToken({ name: 'default', namespace, body });
@@ -104,55 +104,63 @@ await t.test('a wait moves frozen time only as far as it must, and at most by it
   await cluster.waitFor('Job/longer', hasSucceeded, { timeout: '1h' });
 });
 
-await t.test('a wait advances frozen time to periodic work, but not past a program that may still act', async (t) => {
-  const awaitDevice = async (name: string, timeout: string): Promise<number> => {
-    await cluster.advance('10m');
+await t.test(
+  'a wait advances frozen time to periodic work, but not past a program that may still act',
+  slow,
+  async (t) => {
+    const awaitDevice = async (name: string, timeout: string): Promise<number> => {
+      await cluster.advance('10m');
+      const startMs = cluster.clock.now();
+      const node = await core.readNode({ name: 'node-1' });
+      const limits = { [`example.com/${name}`]: '1' };
+      Object.assign(node.status?.capacity ?? {}, limits);
+      await core.replaceNodeStatus({ name: 'node-1', body: node });
+      const containers = [{ name: 'main', image: 'app', resources: { limits } }];
+      const spec = { activeDeadlineSeconds: 600, template: { spec: { restartPolicy: 'Never', containers } } };
+      await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec });
+      await cluster.waitFor(`Job/${name}`, hasSucceeded, { timeout });
+      return cluster.clock.now() - startMs;
+    };
+    // The kubelet's next status update makes the device allocatable, and the pod then runs for a second.
+    for (const timeout of ['30s', '1h']) {
+      const movedMs = await awaitDevice(`gpu-${timeout}`, timeout);
+      t.ok(movedMs > 1000 && movedMs <= 15_000, `with a timeout of ${timeout}, after ${movedMs} ms`);
+    }
+
+    const path = `/api/v1/namespaces/${namespace}/configmaps`;
+    const informer = makeInformer(config, path, async () => await core.listNamespacedConfigMap({ namespace }));
+    t.teardown(async () => await informer.stop());
+    await informer.start();
+    await cluster.apply(configMap('request'));
+    await eventually(() => informer.get('request', namespace) !== undefined);
     const startMs = cluster.clock.now();
-    const node = await core.readNode({ name: 'node-1' });
-    const limits = { [`example.com/${name}`]: '1' };
-    Object.assign(node.status?.capacity ?? {}, limits);
-    await core.replaceNodeStatus({ name: 'node-1', body: node });
-    const containers = [{ name: 'main', image: 'app', resources: { limits } }];
-    const spec = { activeDeadlineSeconds: 600, template: { spec: { restartPolicy: 'Never', containers } } };
-    await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec });
-    await cluster.waitFor(`Job/${name}`, hasSucceeded, { timeout });
-    return cluster.clock.now() - startMs;
-  };
-  // The kubelet's next status update makes the device allocatable, and the pod then runs for a second.
-  for (const timeout of ['30s', '1h']) {
-    const movedMs = await awaitDevice(`gpu-${timeout}`, timeout);
-    t.ok(movedMs > 1000 && movedMs <= 15_000, `with a timeout of ${timeout}, after ${movedMs} ms`);
-  }
+    const waited = cluster.waitFor('ConfigMap/response', () => true);
+    // The steps of the wait take turns with these.
+    for (let round = 0; round < 10; round++) await cluster.settle();
+    await core.createNamespacedConfigMap({ namespace, body: configMap('response') });
+    await waited;
+    t.equal(cluster.clock.now(), startMs);
+  },
+);
 
-  const path = `/api/v1/namespaces/${namespace}/configmaps`;
-  const informer = makeInformer(config, path, async () => await core.listNamespacedConfigMap({ namespace }));
-  t.teardown(async () => await informer.stop());
-  await informer.start();
-  await cluster.apply(configMap('request'));
-  await eventually(() => informer.get('request', namespace) !== undefined);
-  const startMs = cluster.clock.now();
-  const waited = cluster.waitFor('ConfigMap/response', () => true);
-  // The steps of the wait take turns with these.
-  for (let round = 0; round < 10; round++) await cluster.settle();
-  await core.createNamespacedConfigMap({ namespace, body: configMap('response') });
-  await waited;
-  t.equal(cluster.clock.now(), startMs);
-});
+await t.test(
+  'time that a wait has spent on periodic work is not charged to a Job that comes later',
+  slow,
+  async (t) => {
+    await cluster.apply(configMap('changed'));
+    const startMs = cluster.clock.now();
+    const waited = cluster.waitFor('Job/late', hasSucceeded, { timeout: '30s' });
+    await eventually(() => cluster.clock.now() > startMs);
+    const template = {
+      metadata: { annotations: { 'hollow.naru.dev/runs-for': '29s' } },
+      spec: { restartPolicy: 'Never', containers: [{ name: 'main', image: 'app' }] },
+    };
+    await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'late' }, spec: { template } });
+    await t.resolves(waited);
+  },
+);
 
-await t.test('time that a wait has spent on periodic work is not charged to a Job that comes later', async (t) => {
-  await cluster.apply(configMap('changed'));
-  const startMs = cluster.clock.now();
-  const waited = cluster.waitFor('Job/late', hasSucceeded, { timeout: '30s' });
-  await eventually(() => cluster.clock.now() > startMs);
-  const template = {
-    metadata: { annotations: { 'hollow.naru.dev/runs-for': '29s' } },
-    spec: { restartPolicy: 'Never', containers: [{ name: 'main', image: 'app' }] },
-  };
-  await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'late' }, spec: { template } });
-  await t.resolves(waited);
-});
-
-await t.test('a wait moves frozen time to the expiry of an Event', async (t) => {
+await t.test('a wait moves frozen time to the expiry of an Event', slow, async (t) => {
   const startMs = cluster.clock.now();
   const involvedObject = { kind: 'Pod', name: 'any', namespace };
   await cluster.apply({ apiVersion: 'v1', kind: 'Event', metadata: { name: 'note' }, involvedObject });
@@ -184,7 +192,7 @@ await t.test('an attached program acts at the exact times of its timers, and is 
   t.same(fired, [90_000, 90_000, HOUR_MS, HOUR_MS]);
 });
 
-await t.test('time stands still during a webhook call', async (t) => {
+await t.test('time stands still during a webhook call', slow, async (t) => {
   const { caBundle, ...keys } = await cluster.webhookCertificate();
   const [called, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   await using server = createServer(keys, (request, response) => {

@@ -36,7 +36,7 @@ await t.test('only large bodies that are not JSON go to a worker', async (t) => 
   }
 });
 
-await t.test('the pool bounds its workers and its queue, and stops idle workers', async (t) => {
+await t.test('the pool bounds its workers and its queue, and stops idle workers', slow, async (t) => {
   const clock = new VirtualClock();
   await using pool = new YamlWorkerPool(clock, { workersMax: 1, queuedMax: 2 });
   const [running, waiting] = [new AbortController(), new AbortController()];

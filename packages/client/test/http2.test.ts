@@ -97,19 +97,23 @@ await t.test('watches share a connection, and open another at the stream limit',
   );
 });
 
-await t.test('an unread watch is buffered up to its flow-control window, and does not block the others', async (t) => {
-  const [server, client] = await start(t);
-  await openWatch(client);
-  const read = await openWatch(client);
-  const [unread, other] = server.watches;
-  unread?.write(Buffer.alloc(8 * 1024 * 1024, '\n'));
-  const event = `${JSON.stringify({ type: 'ADDED', object: { text: 'x'.repeat(1024 * 1024) } })}\n`;
-  for (let i = 0; i < 10; i++) {
-    other?.write(event);
-    await read.next();
-  }
-  t.ok((unread?.writableLength ?? 0) > 0);
-});
+await t.test(
+  'an unread watch is buffered up to its flow-control window, and does not block the others',
+  slow,
+  async (t) => {
+    const [server, client] = await start(t);
+    await openWatch(client);
+    const read = await openWatch(client);
+    const [unread, other] = server.watches;
+    unread?.write(Buffer.alloc(8 * 1024 * 1024, '\n'));
+    const event = `${JSON.stringify({ type: 'ADDED', object: { text: 'x'.repeat(1024 * 1024) } })}\n`;
+    for (let i = 0; i < 10; i++) {
+      other?.write(event);
+      await read.next();
+    }
+    t.ok((unread?.writableLength ?? 0) > 0);
+  },
+);
 
 await t.test('calls beyond the concurrency limit are queued', async (t) => {
   const [server, client] = await start(t, { connections: 2 });

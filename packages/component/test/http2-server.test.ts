@@ -5,6 +5,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { InProcessNetwork, settle, VirtualClock } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 import {
   errorCodes,
@@ -150,7 +151,7 @@ await t.test('a malformed request is reset, and no field is dropped from one tha
   t.strictSame((await nextRequest())[0].rawHeaders, ['a', ' b\t', 'a', '', 'c', '\u00FF']);
 });
 
-await t.test('a client may cancel thousands of streams, but not without limit', async (t) => {
+await t.test('a client may cancel thousands of streams, but not without limit', slow, async (t) => {
   const { clock, client } = await newConnection(t);
   const frames = framesOf(client);
   let id = -1;

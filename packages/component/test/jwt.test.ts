@@ -1,4 +1,5 @@
 import { createSecretKey, generateKeyPairSync, sign } from 'node:crypto';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, signJwt, verifyJwt } from '../src/index.ts';
 
@@ -15,7 +16,7 @@ const pairs = [
 const publicKeys = pairs.map(([, { publicKey }]) => publicKey);
 const claims = { iss: 'x', sub: 'é' };
 
-await t.test('tokens are interchangeable with those of the deprecated synchronous functions', async (t) => {
+await t.test('tokens are interchangeable with those of the deprecated synchronous functions', slow, async (t) => {
   for (const [alg, { privateKey, publicKey }] of pairs) {
     const others = publicKeys.filter((each) => each !== publicKey);
     for (const token of [signJwt(claims, privateKey), await issueJwt(claims, privateKey)]) {

@@ -56,7 +56,7 @@ await t.test('SIGTERM disposes in order and exits 0; checks and metrics are serv
   t.match(run.output, /disposed[^]*stopped/u);
 });
 
-await t.test('--help exits 0, a bad flag exits 2 with its name and no stack', async (t) => {
+await t.test('--help exits 0, a bad flag exits 2 with its name and no stack', slow, async (t) => {
   const help = start('--help');
   t.equal(await help.exit, 0);
   t.match(help.output, /--log-level/u);

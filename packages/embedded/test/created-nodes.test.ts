@@ -10,7 +10,7 @@ const readiness = (all: readonly Node[]): Record<string, string | undefined> =>
     all.map(({ metadata, status }) => [metadata.name ?? '', findCondition(status?.conditions, 'Ready')?.status]),
   );
 
-await t.test("an autoscaler's loop: pending pods, a created Node, running pods, a deleted Node", async (t) => {
+await t.test("an autoscaler's loop: pending pods, a created Node, running pods, a deleted Node", slow, async (t) => {
   const { cluster, client, create, list, recordStops } = await startTimed(t, { nodes: 0 });
   const placements = async (): Promise<readonly string[]> => {
     // The scheduler's longest backoff.

@@ -1,4 +1,5 @@
 // Hollow pods in a whole cluster. Time is frozen, so what follows `settle()` needed no timer.
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import {
   configMaps,
@@ -233,7 +234,7 @@ await t.test('annotations end the containers of a running pod, and invalid ones 
   t.equal((await annotate('done', { 'hollow.naru.dev/runs-for': '0s' })).status?.phase, 'Succeeded');
 });
 
-await t.test('a deleted pod reaches a terminal phase before it is removed', async (t) => {
+await t.test('a deleted pod reaches a terminal phase before it is removed', slow, async (t) => {
   await create('server');
   await create('stuck', { volumes: [{ name: 'v', secret: { secretName: 'never' } }] });
   await cluster.settle();
@@ -241,7 +242,7 @@ await t.test('a deleted pod reaches a terminal phase before it is removed', asyn
     t.equal((await deleteAndWatch(name))?.status?.phase, phase);
 });
 
-await t.test('a deleted pod outlives the requests that kubectl sends after the deletion', async (t) => {
+await t.test('a deleted pod outlives the requests that kubectl sends after the deletion', slow, async (t) => {
   await create('slow');
   await cluster.settle();
   const startedMs = performance.now();
@@ -265,7 +266,7 @@ await t.test('a Job replaces a deleted pod, which has failed', async (t) => {
   await cluster.settle();
 });
 
-await t.test('a restarted kubelet adopts pods in every state without a write', async (t) => {
+await t.test('a restarted kubelet adopts pods in every state without a write', slow, async (t) => {
   const crash = JSON.stringify({ exitCode: 137, reason: 'OOMKilled', message: 'no memory', restartCount: 0 });
   const initContainers = [
     { name: 'init', image: 'app:1' },

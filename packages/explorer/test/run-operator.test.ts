@@ -5,6 +5,7 @@ import { configMaps, secrets, serviceAccounts, type ConfigMap, type KubeObject, 
 import { loadKubeconfig, RestClient, type RestClientOptions } from '@naru/client';
 import { decodeBody, watchFormatOf } from '@naru/embedded';
 import { startCluster, type Fault, type Identity, type RunningOperator } from '@naru/naru';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 
 await using cluster = await startCluster({ nodes: 0 });
@@ -163,7 +164,7 @@ await t.test('a stopped operator can make no further request, and a new one star
   t.strictSame(await stored(), ['a', 'c']);
 });
 
-await t.test('a restart ends although large responses are in flight', async (t) => {
+await t.test('a restart ends although large responses are in flight', slow, async (t) => {
   const { operator, client } = await drive(t);
   const fault = await operator.inject({ type: 'restart' });
   const data = { x: 'x'.repeat(100_000) };
@@ -230,7 +231,7 @@ await t.test('after a restart, a streaming list fails once, and the list that re
   t.equal(await fault.triggered(), 'restarted, and first listed an older state');
 });
 
-await t.test('protobuf writes and watch events trigger faults, and the 410 is protobuf too', async (t) => {
+await t.test('protobuf writes and watch events trigger faults, and the 410 is protobuf too', slow, async (t) => {
   const { operator, access } = await drive(t);
   const session = connect(access.server, access.tls);
   t.teardown(() => session.destroy());

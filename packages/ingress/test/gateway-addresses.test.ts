@@ -21,6 +21,7 @@ import {
   testEnvironment,
   VirtualClock,
 } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import {
   gatewayClasses,
@@ -337,7 +338,7 @@ await t.test('GRPCRoutes are served once their CRD is installed, which does not 
     t.same(await call(target, { host, ca: cert }), ['grpc']);
 });
 
-await t.test('until every cache has synced, requests get 503 and no Gateway API object is written', async (t) => {
+await t.test('until every cache has synced, requests get 503 and no Gateway API object is written', slow, async (t) => {
   for (const { resource } of [customResourceDefinitions, services, secrets, gatewayClasses, gateways, grpcRoutes]) {
     await proxy[Symbol.asyncDispose]();
     const from = api.requests.length;

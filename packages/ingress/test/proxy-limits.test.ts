@@ -92,7 +92,7 @@ await t.test('a stalled upload gets 408, and a slow one goes on', async (t) => {
   t.equal(stream.rstCode, constants.NGHTTP2_NO_ERROR);
 });
 
-await t.test('a client that does not read is disconnected', async (t) => {
+await t.test('a client that does not read is disconnected', slow, async (t) => {
   const { proxy, backend, host, begin, timeUntil } = await setUp(t, { transport: { readTimeoutMs: 0 } });
   const response = `${ok}|${'x'.repeat(32 << 20)}`;
   const { client, pod } = await begin();
@@ -212,7 +212,7 @@ await t.test('an endpoint at its limit gets no more requests, and idle connectio
   await Promise.all(busy.map(async ({ pod }) => await pod.closed));
 });
 
-await t.test('idle backend connections and pipelined requests are bounded', async (t) => {
+await t.test('idle backend connections and pipelined requests are bounded', slow, async (t) => {
   const { proxy, host, begin } = await setUp(t);
   const all = [];
   for (let i = 0; i <= limits.IDLE_CONNECTIONS_MAX; i++) all.push(await begin());

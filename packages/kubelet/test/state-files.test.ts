@@ -13,6 +13,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { loadKubeconfig } from '@naru/client';
 import { eventually, selfSignedCertificate as newCertificate, testEnvironment } from '@naru/testkit';
@@ -130,20 +131,24 @@ await t.test('a node that was renamed while a container ran ends it, and keeps i
   t.notOk(existsSync(original), 'the old directory does not come back');
 });
 
-await t.test('a container whose record or sandbox record is damaged is ended, and its volume stays', async (t) => {
-  for (const kind of ['container', 'sandbox'])
-    for (const content of damaged('{"id":"abc"}')) {
-      const rootDir = newDir();
-      using container = await runContainer(rootDir);
-      const file =
-        kind === 'sandbox' ? `sandboxes/${container.sandboxId}.json` : `containers/${container.id}/container.json`;
-      writeFileSync(join(rootDir, 'runtime', file), content);
-      await using runtime = await openProcessRuntime(rootDir);
-      await eventually(() => !container.runs());
-      const kept = readFileSync(join(rootDir, 'local-volumes/v/file'), 'utf8');
-      t.strictSame([await runtime.listContainers(), kept], [[], 'kept\n'], `${kind}: ${content}`);
-    }
-});
+await t.test(
+  'a container whose record or sandbox record is damaged is ended, and its volume stays',
+  slow,
+  async (t) => {
+    for (const kind of ['container', 'sandbox'])
+      for (const content of damaged('{"id":"abc"}')) {
+        const rootDir = newDir();
+        using container = await runContainer(rootDir);
+        const file =
+          kind === 'sandbox' ? `sandboxes/${container.sandboxId}.json` : `containers/${container.id}/container.json`;
+        writeFileSync(join(rootDir, 'runtime', file), content);
+        await using runtime = await openProcessRuntime(rootDir);
+        await eventually(() => !container.runs());
+        const kept = readFileSync(join(rootDir, 'local-volumes/v/file'), 'utf8');
+        t.strictSame([await runtime.listContainers(), kept], [[], 'kept\n'], `${kind}: ${content}`);
+      }
+  },
+);
 
 await t.test(
   "a damaged IP allocation is rebuilt, so that a running pod's address is not given out again",

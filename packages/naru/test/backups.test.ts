@@ -202,7 +202,7 @@ await t.test('a damaged archive changes nothing', slow, async (t) => {
   );
 });
 
-await t.test('only a verified backup prunes, and only the backups of its own data directory', async (t) => {
+await t.test('only a verified backup prunes, and only the backups of its own data directory', slow, async (t) => {
   const dir = join(source, 'backups');
   const { id } = await openBackupRecord(source, 0);
   const own = [1000, 2000].map((timeMs) => backupName({ timeMs, host: 'an earlier name', id }));
@@ -311,36 +311,40 @@ await t.test('a restore on an empty machine is refused while a machine of the ba
   await t.resolves(run('restore', empty, 'serving.tar'));
 });
 
-await t.test('a store without quorum, a full disk or an unusable snapshot yields no scheduled backup', async (t) => {
-  let trouble = '';
-  const server = createServer((request, response) => {
-    if (request.url === '/v3/kv/range' && trouble === 'quorum') response.statusCode = 503;
-    const content = Buffer.alloc(512, 'no snapshot');
-    const blob = Buffer.concat([content, createHash('sha256').update(content).digest()]).toString('base64');
-    const errors = trouble === 'alarm' ? ['memberID:1 alarm:CORRUPT '] : [];
-    const result = { blob, remaining_bytes: trouble === 'size' ? String(2 ** 50) : '0' };
-    response.end(JSON.stringify({ header: { member_id: '1' }, errors, result }));
-  }).listen(0, '127.0.0.1');
-  t.teardown(() => void server.close());
-  await once(server, 'listening');
-  const dir = join(home, 'elsewhere');
-  const servers = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
-  const dataDir = await createCluster('troubled', { etcd: { servers }, backups: { dir, retention: 1 } });
-  const good = backupName({ timeMs: 0, host: 'host', id: (await openBackupRecord(dataDir, 0)).id });
-  await mkdir(dir);
-  await writeFile(join(dir, good), '');
-  for (const [name, message] of Object.entries({
-    quorum: /the store has no quorum/u,
-    alarm: /the store has the CORRUPT alarm/u,
-    size: /not enough disk space/u,
-    content: /failed its verification: not a kv-raft or etcd snapshot/u,
-  })) {
-    trouble = name;
-    await t.rejects(run('backup', dataDir, '--rotate'), message);
-    t.same(readdirSync(dir), [good]);
-  }
-  t.match(await run('reset', dataDir), containing(`deleted ${dataDir}\nkept the backups in ${dir};`));
-});
+await t.test(
+  'a store without quorum, a full disk or an unusable snapshot yields no scheduled backup',
+  slow,
+  async (t) => {
+    let trouble = '';
+    const server = createServer((request, response) => {
+      if (request.url === '/v3/kv/range' && trouble === 'quorum') response.statusCode = 503;
+      const content = Buffer.alloc(512, 'no snapshot');
+      const blob = Buffer.concat([content, createHash('sha256').update(content).digest()]).toString('base64');
+      const errors = trouble === 'alarm' ? ['memberID:1 alarm:CORRUPT '] : [];
+      const result = { blob, remaining_bytes: trouble === 'size' ? String(2 ** 50) : '0' };
+      response.end(JSON.stringify({ header: { member_id: '1' }, errors, result }));
+    }).listen(0, '127.0.0.1');
+    t.teardown(() => void server.close());
+    await once(server, 'listening');
+    const dir = join(home, 'elsewhere');
+    const servers = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
+    const dataDir = await createCluster('troubled', { etcd: { servers }, backups: { dir, retention: 1 } });
+    const good = backupName({ timeMs: 0, host: 'host', id: (await openBackupRecord(dataDir, 0)).id });
+    await mkdir(dir);
+    await writeFile(join(dir, good), '');
+    for (const [name, message] of Object.entries({
+      quorum: /the store has no quorum/u,
+      alarm: /the store has the CORRUPT alarm/u,
+      size: /not enough disk space/u,
+      content: /failed its verification: not a kv-raft or etcd snapshot/u,
+    })) {
+      trouble = name;
+      await t.rejects(run('backup', dataDir, '--rotate'), message);
+      t.same(readdirSync(dir), [good]);
+    }
+    t.match(await run('reset', dataDir), containing(`deleted ${dataDir}\nkept the backups in ${dir};`));
+  },
+);
 
 interface Uptime {
   readonly fromMs: number;

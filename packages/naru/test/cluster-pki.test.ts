@@ -163,34 +163,38 @@ await t.test('replacing a CA, directly or through a bundle, reissues its certifi
   await mutualTls(t, read);
 });
 
-await t.test('a running cluster renews every certificate before it expires, also after a failed attempt', async (t) => {
-  const dir = t.testdir();
-  const certificateValidityMs = 20 * 3_600_000;
-  const pki = { ...pkiIn(dir), certificateValidityMs };
-  const startMs = Date.UTC(2026, 0, 1);
-  await ensureClusterPki({ ...pki, nowMs: startMs });
-  const caKeyFile = join(pki.dir, 'ca.key');
-  const caKey = await readFile(caKeyFile, 'utf8');
+await t.test(
+  'a running cluster renews every certificate before it expires, also after a failed attempt',
+  slow,
+  async (t) => {
+    const dir = t.testdir();
+    const certificateValidityMs = 20 * 3_600_000;
+    const pki = { ...pkiIn(dir), certificateValidityMs };
+    const startMs = Date.UTC(2026, 0, 1);
+    await ensureClusterPki({ ...pki, nowMs: startMs });
+    const caKeyFile = join(pki.dir, 'ca.key');
+    const caKey = await readFile(caKeyFile, 'utf8');
 
-  const stop = new AbortController();
-  const expired: string[] = [];
-  let nowMs = startMs;
-  const sleep = async (): Promise<void> => {
-    await writeFile(caKeyFile, nowMs === startMs ? 'damaged' : caKey);
-    nowMs += HOUR_MS;
-    for (const { name, notAfterMs } of await certificateExpiries(pki.dir, dir))
-      if (notAfterMs <= nowMs) expired.push(name);
-    if (nowMs > startMs + 1.5 * certificateValidityMs) stop.abort();
-  };
-  const logger = silentLogger();
-  const errors = t.capture(logger, 'error');
-  await keepRenewed(pki, { logger, signal: stop.signal, clock: { ...systemClock, now: () => nowMs, sleep } });
-  t.strictSame(expired, []);
-  t.strictSame(
-    errors.args().map(([, message]) => message),
-    ['failed to renew certificates'],
-  );
-});
+    const stop = new AbortController();
+    const expired: string[] = [];
+    let nowMs = startMs;
+    const sleep = async (): Promise<void> => {
+      await writeFile(caKeyFile, nowMs === startMs ? 'damaged' : caKey);
+      nowMs += HOUR_MS;
+      for (const { name, notAfterMs } of await certificateExpiries(pki.dir, dir))
+        if (notAfterMs <= nowMs) expired.push(name);
+      if (nowMs > startMs + 1.5 * certificateValidityMs) stop.abort();
+    };
+    const logger = silentLogger();
+    const errors = t.capture(logger, 'error');
+    await keepRenewed(pki, { logger, signal: stop.signal, clock: { ...systemClock, now: () => nowMs, sleep } });
+    t.strictSame(expired, []);
+    t.strictSame(
+      errors.args().map(([, message]) => message),
+      ['failed to renew certificates'],
+    );
+  },
+);
 
 await t.test(
   'the serving certificates of all components stay valid for two years, and their expiry is reported',
@@ -246,7 +250,7 @@ await t.test('certificates from the future are signed again with the same CA key
   await mutualTls(t, async (name) => await readFile(join(pki.dir, name), 'utf8'));
 });
 
-await t.test('a running cluster follows a step of the clock within seconds, in both directions', async (t) => {
+await t.test('a running cluster follows a step of the clock within seconds, in both directions', slow, async (t) => {
   const pki = pkiIn(t.testdir());
   await ensureClusterPki(pki);
   const steps = [-50 * 8760 * HOUR_MS, 0].map((offsetMs) => Date.now() + offsetMs);

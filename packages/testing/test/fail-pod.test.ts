@@ -78,7 +78,7 @@ await t.test("applying only an annotation makes a controller's pod unready, and 
   }
 });
 
-await t.test('a request that cannot be carried out is rejected, and changes nothing', async (t) => {
+await t.test('a request that cannot be carried out is rejected, and changes nothing', slow, async (t) => {
   await run('healthy', { containers: containers('app') });
   const spec = { nodeSelector: { no: 'node' }, containers: containers('app') };
   await cluster.apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'pending' }, spec });

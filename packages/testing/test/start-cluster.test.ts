@@ -147,13 +147,13 @@ await t.test('apply is repeatable, generates names, and accepts an object that w
   t.strictSame(await cluster.get(created[0] ?? ''), created[0]);
 });
 
-await t.test('apply ends the last line as kubectl does, and refuses a long truncated string', async (t) => {
+await t.test('apply ends the last line as kubectl does, and refuses a long truncated string', slow, async (t) => {
   const text = 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: unended }\ndata:\n  k: |\n    x';
   for (const source of [text, Buffer.from(text)]) t.equal((await cluster.apply(source))[0]?.['data'].k, 'x\n');
   await t.rejects(cluster.apply(`{"data": {"k": "${String.raw`\"ab`.repeat(250_000)}`), { name: 'ClusterError' });
 });
 
-await t.test('blank fields of a reference count as absent', async (t) => {
+await t.test('blank fields of a reference count as absent', slow, async (t) => {
   const stored = await cluster.get('cm/twice');
   for (const blank of [null, '']) {
     const reference = {
@@ -318,7 +318,7 @@ await t.test('a failed node runs no pods until it recovers', async (t) => {
   await t.rejects(cluster.failNode('node-3'), { message: 'the cluster has no node "node-3"' });
 });
 
-await t.test('unknown and invalid options are errors', async (t) => {
+await t.test('unknown and invalid options are errors', slow, async (t) => {
   const cases: readonly (readonly [() => Promise<unknown>, RegExp])[] = [
     [async () => await startCluster({ node: 2 } as never), /^unknown option "node"; the options are nodes, /u],
     [

@@ -1,4 +1,5 @@
+import { testSeed } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { testRandomObjects } from './fuzz-server.ts';
 
-await testRandomObjects(t, 20_261_124, 1);
+await testRandomObjects(t, testSeed, 1);

@@ -30,6 +30,7 @@ function openFile(): string {
 
 await t.test(
   'Secrets on disk have their own allowance, are served unchanged, and are reloaded after damage',
+  slow,
   async (t) => {
     const dir = t.testdir();
     await using store = await startVirtualStore();

@@ -71,7 +71,7 @@ await t.test('cluster IPs, node ports and quota are taken or free as in the snap
   await t.rejects(fixture.create(pod('third')), /exceeded quota/u);
 });
 
-await t.test('a restore recounts quota usage, which drops the charge for a refused create', async (t) => {
+await t.test('a restore recounts quota usage, which drops the charge for a refused create', slow, async (t) => {
   const used = async (): Promise<unknown> => (await fixture.get<ResourceQuota>('ResourceQuota', 'pods')).status?.used;
   await fixture.create({ kind: 'ResourceQuota', metadata: { name: 'pods' }, spec: { hard: { pods: '5' } } });
   await cluster.settle();
@@ -109,7 +109,7 @@ await t.test('a deletion that waits for a finalizer can be undone, and resumed',
   t.strictSame(await terminating(), [], 'also after the deletion has completed');
 });
 
-await t.test('a restore recreates the deleted volume of a claim', async (t) => {
+await t.test('a restore recreates the deleted volume of a claim', slow, async (t) => {
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
   await fixture.create({ kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec });
   await fixture.create(pod('db', { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] }));
@@ -175,7 +175,7 @@ await t.test('a write during a restore takes effect after it', async (t) => {
   t.strictSame(await names('ConfigMap'), ['during', 'kube-root-ca.crt']);
 });
 
-await t.test('held writes do not use up the seats of their priority level', async (t) => {
+await t.test('held writes do not use up the seats of their priority level', slow, async (t) => {
   const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'edit' };
   await fixture.create({
     kind: 'RoleBinding',
@@ -199,22 +199,26 @@ await t.test('held writes do not use up the seats of their priority level', asyn
   t.equal((await names('ConfigMap')).length, WRITES + 1);
 });
 
-await t.test('after time has advanced, objects are restored, nodes stay Ready and Events expire again', async (t) => {
-  await fixture.create(workload('Deployment', 'web'));
-  const restore = await fixture.checkpoint();
-  await cluster.advance('2h');
-  t.strictSame(await names('Event'), []);
-  const nowMs = cluster.now();
-  t.strictSame(await restore(), []);
-  t.equal(cluster.now(), nowMs);
-  const [events, pods] = [await names('Event'), await fixture.list('Pod')];
-  t.not(events.length, 0);
-  await cluster.advance('30m');
-  t.strictSame(await names('Event'), events, 'no node was reported as NotReady');
-  t.strictSame(await fixture.list('Pod'), pods);
-  await cluster.advance('40m');
-  t.strictSame(await names('Event'), []);
-});
+await t.test(
+  'after time has advanced, objects are restored, nodes stay Ready and Events expire again',
+  slow,
+  async (t) => {
+    await fixture.create(workload('Deployment', 'web'));
+    const restore = await fixture.checkpoint();
+    await cluster.advance('2h');
+    t.strictSame(await names('Event'), []);
+    const nowMs = cluster.now();
+    t.strictSame(await restore(), []);
+    t.equal(cluster.now(), nowMs);
+    const [events, pods] = [await names('Event'), await fixture.list('Pod')];
+    t.not(events.length, 0);
+    await cluster.advance('30m');
+    t.strictSame(await names('Event'), events, 'no node was reported as NotReady');
+    t.strictSame(await fixture.list('Pod'), pods);
+    await cluster.advance('40m');
+    t.strictSame(await names('Event'), []);
+  },
+);
 
 await t.test('nodes run or have failed as in the snapshot', slow, async (t) => {
   await fixture.create(workload('DaemonSet', 'agent'));
@@ -235,7 +239,7 @@ await t.test('nodes run or have failed as in the snapshot', slow, async (t) => {
   t.strictSame([await readyOf('node-1'), await readyOf('node-2')], ['True', 'True']);
 });
 
-await t.test('concurrent operations run in the order of their calls, until the cluster stops', async (t) => {
+await t.test('concurrent operations run in the order of their calls, until the cluster stops', slow, async (t) => {
   await using other = await SnapshotFixture.start({ nodes: 1 });
   await t.rejects(other.cluster.restore(clean), /belongs to another cluster/u);
   const first = await other.cluster.snapshot();
@@ -260,7 +264,7 @@ await t.test('concurrent operations run in the order of their calls, until the c
   await Promise.all(rejected);
 });
 
-await t.test('a deleted pod that a finalizer holds keeps its final status', async (t) => {
+await t.test('a deleted pod that a finalizer holds keeps its final status', slow, async (t) => {
   await using other = await SnapshotFixture.start({ nodes: 1 });
   const containers = [{ name: 'main', image: 'app:1', envFrom: [{ secretRef: { name: 'missing' } }] }];
   await other.create({ kind: 'Pod', metadata: { name: 'held' }, spec: podSpec({ containers }) });

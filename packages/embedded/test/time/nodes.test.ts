@@ -37,7 +37,7 @@ await t.test('a failed node becomes NotReady and loses its pods on time, within 
   t.equal((await list(pods)).length, 4, 'the kubelet has removed the evicted pods');
 });
 
-await t.test('a kubelet records an event only when it changes the Ready condition', async (t) => {
+await t.test('a kubelet records an event only when it changes the Ready condition', slow, async (t) => {
   const { cluster, list } = await startTimed(t);
   const recorded = async (): Promise<Record<string, number>> => {
     await cluster.settle();
@@ -72,7 +72,7 @@ await t.test('nodes that start together report an unchanged status at different 
   t.strictSame([...new Set(secondPeriods)], [5], 'and then every five minutes');
 });
 
-await t.test('monitors run on time for objects that no kubelet serves', async (t) => {
+await t.test('monitors run on time for objects that no kubelet serves', slow, async (t) => {
   const { cluster, client, create, list, align } = await startTimed(t);
   await cluster.advance('1h');
   const secondsOf = await align();
@@ -88,7 +88,7 @@ await t.test('monitors run on time for objects that no kubelet serves', async (t
 });
 
 for (const time of ['frozen', 'flowing'] as const)
-  await t.test(`nodes stay Ready and keep their pods across long advances, with ${time} time`, async (t) => {
+  await t.test(`nodes stay Ready and keep their pods across long advances, with ${time} time`, slow, async (t) => {
     const { cluster, create, list } = await startTimed(t, { nodes: 3, time });
     await create('Deployment', 'web', workloadOf({ replicas: 6 }));
     await cluster.settle();

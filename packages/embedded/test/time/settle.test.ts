@@ -74,7 +74,7 @@ await t.test('settle and advance', async (t) => {
     t.equal(cluster.now() - startMs, 3_600_500);
   });
 
-  await t.test('the timeout names the object that keeps changing', async (t) => {
+  await t.test('the timeout names the object that keeps changing', slow, async (t) => {
     await create('ConfigMap', 'restless');
     const error = /did not settle within 123456789 ms.*\n {2}patch configmaps default\/restless \(/u;
     for (const wait of [
@@ -90,7 +90,7 @@ await t.test('settle and advance', async (t) => {
     await cluster.settle();
   });
 
-  await t.test('a participant that never becomes idle fails at the timeout', async (t) => {
+  await t.test('a participant that never becomes idle fails at the timeout', slow, async (t) => {
     const [asked, never] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     using _ = cluster.time.attach({
       async idle() {
@@ -106,7 +106,7 @@ await t.test('settle and advance', async (t) => {
     await rejected;
   });
 
-  await t.test('two clusters in one thread settle at the same time', async (t) => {
+  await t.test('two clusters in one thread settle at the same time', slow, async (t) => {
     const other = await startTimed(t);
     await other.create('Deployment', 'web', workloadOf({ replicas: 5 }));
     await Promise.all([cluster.advance('1h'), other.cluster.advance('1h')]);
@@ -122,7 +122,7 @@ await t.test('flowing time passes by itself, also after an advance', slow, async
   t.ok(cluster.now() > Date.now() + 59 * 60_000);
 });
 
-await t.test('stopping the cluster ends an advance', async (t) => {
+await t.test('stopping the cluster ends an advance', slow, async (t) => {
   const { cluster, create } = await startTimed(t);
   await create('CronJob', 'often', { spec: { schedule: '* * * * *', jobTemplate: jobOf() } });
   const startMs = cluster.now();

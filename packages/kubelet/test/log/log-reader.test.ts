@@ -1,5 +1,6 @@
 import { appendFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { readLog, type LogOptions } from '../../src/log/log-reader.ts';
 
@@ -35,7 +36,7 @@ await t.test('a log is read with tailLines, sinceTime, limitBytes and timestamps
   t.equal(await read({ tailLines: 1 }), 'b\n', 'a half-written line does not count');
 });
 
-await t.test('following a log continues across its rotation', async (t) => {
+await t.test('following a log continues across its rotation', slow, async (t) => {
   const logPath = join(t.testdir(), '0.log');
   writeFileSync(logPath, entry('a', 1));
 

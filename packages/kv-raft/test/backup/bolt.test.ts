@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
-import { propertyRuns, scaled } from '@naru/testkit/scale';
+import { propertyRuns, scaled, slow } from '@naru/testkit/scale';
 import { metaChecksum, metaOffsets } from '../../src/backup/bolt-format.ts';
 import { BoltReader, TREE_DEPTH_MAX, type BoltSource } from '../../src/backup/bolt-reader.ts';
 import { writeBolt, type BoltBuckets } from '../../src/backup/bolt-writer.ts';
@@ -108,7 +108,7 @@ await t.test('a database with any byte changed is read, or refused with a messag
   t.ok(refused > scaled(50));
 });
 
-await t.test('other databases, huge revisions and more data than memory are refused', async (t) => {
+await t.test('other databases, huge revisions and more data than memory are refused', slow, async (t) => {
   const load = async (buckets: BoltBuckets, heapBytes = 2 ** 30): Promise<unknown> =>
     await importEtcd(sourceOf(fileOf(buckets)), { keepHistory: true, heapBytes });
   await t.rejects(load({ other: [] }), /not an etcd snapshot/u);

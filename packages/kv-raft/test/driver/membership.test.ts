@@ -100,26 +100,30 @@ await t.test('members are added, promoted, updated and removed', async (t) => {
     t.ok(memberUrls(cluster, 'm2').includes(cluster.urlOf('m6')));
   });
 
-  await t.test('a leader that removes itself transfers leadership and stops, and its restart is refused', async (t) => {
-    const old = await cluster.leader();
-    const { member } = cluster.get(old);
-    const id = idOf(cluster, old);
-    const removed = await change(cluster, old, { type: 'remove', id });
-    t.equal(removed.id, id);
-    await t.rejects(member.failed, MemberRemovedError);
-    await cluster.stop(old);
-    const next = await cluster.leader();
-    await putMore(next, 5);
-    await cluster.allHave(items);
-    await t.rejects(change(cluster, next, { type: 'remove', id }), { code: 'member-not-found' });
-    const { term } = cluster.get(next).member.status();
-    const back = await cluster.open(old);
-    await t.rejects(back.member.failed, MemberRemovedError);
-    await cluster.stop(old);
-    t.equal(cluster.get(next).member.status().term, term, 'it causes no election');
-  });
+  await t.test(
+    'a leader that removes itself transfers leadership and stops, and its restart is refused',
+    slow,
+    async (t) => {
+      const old = await cluster.leader();
+      const { member } = cluster.get(old);
+      const id = idOf(cluster, old);
+      const removed = await change(cluster, old, { type: 'remove', id });
+      t.equal(removed.id, id);
+      await t.rejects(member.failed, MemberRemovedError);
+      await cluster.stop(old);
+      const next = await cluster.leader();
+      await putMore(next, 5);
+      await cluster.allHave(items);
+      await t.rejects(change(cluster, next, { type: 'remove', id }), { code: 'member-not-found' });
+      const { term } = cluster.get(next).member.status();
+      const back = await cluster.open(old);
+      await t.rejects(back.member.failed, MemberRemovedError);
+      await cluster.stop(old);
+      t.equal(cluster.get(next).member.status().term, term, 'it causes no election');
+    },
+  );
 
-  await t.test('a member that was removed while it was down stops after its restart', async (t) => {
+  await t.test('a member that was removed while it was down stops after its restart', slow, async (t) => {
     const leader = await cluster.leader();
     const away = [...cluster.running.keys()].find((each) => each !== leader) ?? '';
     const id = idOf(cluster, away);
@@ -150,7 +154,7 @@ await t.test('a cluster of one grows to two, and either member can then be remov
   }
 });
 
-await t.test('a change that waited for another is checked against the new membership', async (t) => {
+await t.test('a change that waited for another is checked against the new membership', slow, async (t) => {
   await using cluster = await LocalCluster.start({ size: 1, strictReconfigCheck: true });
   const add = (name: string): Promise<MemberInfo> =>
     change(cluster, 'm1', { type: 'add', peerUrls: [cluster.urlOf(name)], isLearner: false });
@@ -178,7 +182,7 @@ await t.test('a member publishes its name again if the proposal is lost', slow, 
   );
 });
 
-await t.test('a member that lost its data dir cannot bootstrap again', async (t) => {
+await t.test('a member that lost its data dir cannot bootstrap again', slow, async (t) => {
   await using cluster = await LocalCluster.start();
   await eventually(() => {
     const { members } = cluster.get('m1').member.status();

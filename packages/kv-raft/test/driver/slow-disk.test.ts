@@ -143,19 +143,23 @@ await t.test('the reads of small old versions are spread over many turns', slow,
   await store.paced(t, () => client.compact({ revision: revision + 2, physical: true }));
 });
 
-await t.test('a slow response holds up no other request, and keeps its values while they are compacted', async (t) => {
-  await using store = await SlowStore.start(t);
-  const { client } = store;
-  await store.putAll();
-  const ranges = Array.from({ length: 50 }, () => ({ requestRange: all }));
-  const slow = client.txn({ success: ranges });
-  while (store.reads === 0) await Promise.race([nextTurn(), slow]);
-  const { header } = await client.deleteRange(all);
-  await client.compact({ revision: header.revision, physical: true });
-  t.ok(store.reads < ranges.length * keys.length, 'other requests did not wait for the slow one');
-  const found = (await slow).responses.map((each) => 'responseRange' in each && each.responseRange.kvs.map(textOf));
-  t.same(
-    found,
-    ranges.map(() => values),
-  );
-});
+await t.test(
+  'a slow response holds up no other request, and keeps its values while they are compacted',
+  slow,
+  async (t) => {
+    await using store = await SlowStore.start(t);
+    const { client } = store;
+    await store.putAll();
+    const ranges = Array.from({ length: 50 }, () => ({ requestRange: all }));
+    const slow = client.txn({ success: ranges });
+    while (store.reads === 0) await Promise.race([nextTurn(), slow]);
+    const { header } = await client.deleteRange(all);
+    await client.compact({ revision: header.revision, physical: true });
+    t.ok(store.reads < ranges.length * keys.length, 'other requests did not wait for the slow one');
+    const found = (await slow).responses.map((each) => 'responseRange' in each && each.responseRange.kvs.map(textOf));
+    t.same(
+      found,
+      ranges.map(() => values),
+    );
+  },
+);

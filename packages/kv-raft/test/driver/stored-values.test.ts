@@ -26,7 +26,7 @@ const damages = {
 };
 
 for (const [name, damage] of Object.entries(damages))
-  await t.test(`a member fails when it reads a ${name} snapshot, and a restart repairs it`, async (t) => {
+  await t.test(`a member fails when it reads a ${name} snapshot, and a restart repairs it`, slow, async (t) => {
     await using member = await SingleMember.start(t.testdir(), ['--snapshot-count=20']);
     await member.put('a', 100_000);
     damage(await takeSnapshot(member));
@@ -56,6 +56,7 @@ await t.test('damage to a segment that a snapshot covers does no harm', slow, as
 
 await t.test(
   'a damaged record that a snapshot in the same segment covers stops neither member nor backup',
+  slow,
   async (t) => {
     const dataDir = t.testdir();
     await using member = await SingleMember.start(dataDir, ['--snapshot-count=20']);
@@ -86,7 +87,7 @@ await t.test('the scratch files of earlier releases are removed, and no value is
   );
 });
 
-await t.test('a custom disk without synchronous reads keeps the values in memory', async (t) => {
+await t.test('a custom disk without synchronous reads keeps the values in memory', slow, async (t) => {
   const disk = { ...nodeDisk, openReader: undefined, space: undefined };
   await using member = await SingleMember.start(t.testdir(), ['--snapshot-count=20', '--log-cache-bytes=0'], disk);
   await member.put('a', 100_000);

@@ -130,7 +130,7 @@ await t.test('gRPC and gateway calls are counted by status, and an abandoned wat
   t.notMatch(await (await server.fetch('/metrics')).text(), /grpc_server_handling_seconds/u);
 });
 
-await t.test('a large revision reaches a watch without fragments as one message', async (t) => {
+await t.test('a large revision reaches a watch without fragments as one message', slow, async (t) => {
   await using own = await startTestServer();
   await using client = new EtcdClient({ endpoints: [own.url] });
   const range = { key: Buffer.from('a'), rangeEnd: Buffer.from('b') };
@@ -292,28 +292,32 @@ await t.test('grpc-timeout ends a blocked call', async (t) => {
   t.equal(answer.status, grpcCodes.DeadlineExceeded);
 });
 
-await t.test('a watch whose client does not read blocks no other call, and later delivers every event', async (t) => {
-  await using client = new EtcdClient({ endpoints: [server.url] });
-  const session = connect(server.url);
-  const stream = open(session, 'Watch/Watch');
-  stream.write(frame(messages.encode('WatchRequest', { create_request: { key: Buffer.from('slow') } })));
-  await new Promise((resolve) => stream.once('response', resolve));
-  const { store } = server.machine;
-  await eventually(async () => {
-    const text = await (await fetch(`${server.url}/metrics`)).text();
-    if (!/^etcd_debugging_mvcc_watcher_total 1$/mu.test(text)) throw new Error('not yet');
-  });
-  const from = store.revision;
-  const value = Buffer.alloc(256 * 1024, 'x');
-  for (let i = 0; i < 32; i++) await client.put({ key: Buffer.from('slow'), value });
-  let bytes = 0;
-  stream.on('data', (chunk: Buffer) => (bytes += chunk.length));
-  await eventually(() => bytes > 32 * value.length);
-  t.equal(store.revision, from + 32);
-  stream.close(constants.NGHTTP2_CANCEL);
-  await eventually(async () => {
-    const text = await (await fetch(`${server.url}/metrics`)).text();
-    if (!/^etcd_debugging_mvcc_watcher_total 0$/mu.test(text)) throw new Error('still there');
-  });
-  session.destroy();
-});
+await t.test(
+  'a watch whose client does not read blocks no other call, and later delivers every event',
+  slow,
+  async (t) => {
+    await using client = new EtcdClient({ endpoints: [server.url] });
+    const session = connect(server.url);
+    const stream = open(session, 'Watch/Watch');
+    stream.write(frame(messages.encode('WatchRequest', { create_request: { key: Buffer.from('slow') } })));
+    await new Promise((resolve) => stream.once('response', resolve));
+    const { store } = server.machine;
+    await eventually(async () => {
+      const text = await (await fetch(`${server.url}/metrics`)).text();
+      if (!/^etcd_debugging_mvcc_watcher_total 1$/mu.test(text)) throw new Error('not yet');
+    });
+    const from = store.revision;
+    const value = Buffer.alloc(256 * 1024, 'x');
+    for (let i = 0; i < 32; i++) await client.put({ key: Buffer.from('slow'), value });
+    let bytes = 0;
+    stream.on('data', (chunk: Buffer) => (bytes += chunk.length));
+    await eventually(() => bytes > 32 * value.length);
+    t.equal(store.revision, from + 32);
+    stream.close(constants.NGHTTP2_CANCEL);
+    await eventually(async () => {
+      const text = await (await fetch(`${server.url}/metrics`)).text();
+      if (!/^etcd_debugging_mvcc_watcher_total 0$/mu.test(text)) throw new Error('still there');
+    });
+    session.destroy();
+  },
+);

@@ -10,7 +10,7 @@ await t.test('no invariant is violated under the faults of fixed seeds, and the 
   t.strictSame(await new Simulation({ seed: 1 }).run(), first, 'the same seed gives the same run');
 });
 
-await t.test('a member that has lost its files is refused and replaced, and no write is lost', async (t) => {
+await t.test('a member that has lost its files is refused and replaced, and no write is lost', slow, async (t) => {
   for (const seed of testSeeds(2)) {
     const report = await new Simulation({ seed, members: 3, faults: ['wipe'], durationMs: 4000 }).run();
     t.ok(report.wiped > 0, `seed ${seed}`);
