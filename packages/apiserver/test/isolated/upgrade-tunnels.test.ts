@@ -6,7 +6,7 @@ import { mock } from 'node:test';
 import { DynamicTls } from '@naru/component';
 import { fastify } from 'fastify';
 import t, { type Test } from '@naru/testkit/tap';
-import { acceptUpgrades, UpgradeTunnels, type TunnelOptions } from '../src/server/proxy/upgrade-tunnels.ts';
+import { acceptUpgrades, UpgradeTunnels, type TunnelOptions } from '../../src/server/proxy/upgrade-tunnels.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
 const headers = { connection: 'Upgrade', upgrade: 'SPDY/3.1' };
