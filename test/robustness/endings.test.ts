@@ -1,5 +1,6 @@
-// Sends each signal, or deletes the data directory, at a random moment of each command that starts or stops processes.
-// --seed selects other moments, and NARU_CASES is a regular expression for the cases' titles.
+// Sends a signal, or deletes the data directory, at a random moment of each command that starts or stops processes. Each command gets two
+// faults, and each fault hits two commands; --scale 3 runs all pairs. --seed selects other pairs and moments, and NARU_CASES is a regular
+// expression for the cases' titles.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, ProcessCluster, SeededRandom } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { testSeed } from '@naru/testkit/scale';
+import { scaled, testSeed } from '@naru/testkit/scale';
 import { signalProcess } from '../../packages/naru/src/process/process-table.ts';
 import { processesOf, runStubbornPod } from '../e2e/life-cycle/leftovers.ts';
 
@@ -88,9 +89,9 @@ async function measure(command: Command): Promise<number> {
   return performance.now() - startedMs;
 }
 
-for (const command of commands) {
+for (const [i, command] of commands.entries()) {
   let durationMs: number | undefined;
-  for (const fault of faults) {
+  for (const fault of faults.filter((_, k) => (i + k + testSeed) % faults.length < scaled(2))) {
     // Most files are written early.
     const share = random.next() ** 1.5;
     const title = `${fault} at ${Math.round(100 * share)}% of ${command}`;

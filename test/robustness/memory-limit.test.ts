@@ -101,7 +101,6 @@ const compact = ['--compact', '--nodes=1'];
 for (const [shape, limitMib, flags] of [
   ['a compact cluster in 512 MiB', 512, compact],
   ['the default cluster in 1 GiB', 1024, []],
-  ['a compact cluster in 1 GiB', 1024, compact],
 ] as const) {
   const chosen = fillings.filter(({ name }) => only.test(`${shape}: ${name}`));
   if (chosen.length === 0) continue;

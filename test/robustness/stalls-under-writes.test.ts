@@ -106,15 +106,17 @@ await t.test('every component catches up while the writes go on', { skip: whyNoM
       );
     });
   };
-  for (const name of names.values())
+  // The clients of the API do not depend on each other, so they share an outage.
+  const groups = Map.groupBy(names, ([role]) => (role === 'kv' || role === 'apiserver' ? role : 'clients'));
+  for (const [group, members] of groups)
     for (const [stop, start] of [
       ['pause', 'resume'],
       ['kill', 'restart'],
     ] as const)
-      await survives(`${stop} ${name}`, async () => {
-        await cluster.naru(stop, name);
+      await survives(`${stop} ${group}`, async () => {
+        for (const [, name] of members) await cluster.naru(stop, name);
         await delay(OUTAGE_MS);
-        await cluster.naru(start, name);
+        await Promise.all(members.map(async ([, name]) => await cluster.naru(start, name)));
       });
   await survives('upgrade', async () => await cluster.naru('upgrade'));
 });
