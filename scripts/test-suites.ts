@@ -46,7 +46,8 @@ const EXCLUSIVE =
 const PROCESS_NODES = /^test\/(?:e2e\/|compat\/compat\.)/u;
 
 /** The files that take minutes, and would otherwise keep a stage running when all others have ended. */
-const SLOWEST = /\/(?:container-nodes|compat|package|workloads|field-walk-replay)\.test\.ts$/u;
+const SLOWEST =
+  /\/(?:container-nodes|compat|package|e2e\/workloads|field-walk-replay|long\/growth|memory-limit|controller-faults)\.test\.ts$/u;
 
 export interface TestFile {
   /** Relative to the root. */
@@ -113,7 +114,8 @@ export function stagesOf(files: readonly TestFile[]): readonly (readonly (readon
   // Long processes should start first. Unlike recorded times, size gives the same order on every machine. A file in `test/` starts
   // a cluster, so it counts as a medium package.
   const weightOfFile = ({ path }: TestFile): number =>
-    statSync(resolve(root, path)).size + (path.startsWith('test/') ? CLUSTER_WEIGHT : 0) * (SLOWEST.test(path) ? 2 : 1);
+    statSync(resolve(root, path)).size +
+    CLUSTER_WEIGHT * (Number(path.startsWith('test/')) + Number(SLOWEST.test(path)));
   const weightOf = (group: readonly TestFile[]): number => group.reduce((sum, each) => sum + weightOfFile(each), 0);
   return [...Map.groupBy(files, stageKey).values()].map((stage) =>
     [...Map.groupBy(stage, ({ processKey }) => processKey).values()].toSorted((a, b) => weightOf(b) - weightOf(a)),

@@ -31,7 +31,7 @@ directory in test/) runs its files in the chosen suites, or all of them if it ha
   --resume           leave out the files that have passed with this commit, changes, scale and seed
   --coverage         report which lines of the sources ran, also as HTML in .cache/coverage
   --list             print the files instead of running them
-  --jobs N           processes at a time (default: the number of cores, one more in the system suite, and at most 8)
+  --jobs N           processes at a time (default: the number of cores, one more outside the default suite, and at most 8)
   --timeout SECONDS  end a file that prints nothing for this long (default: 180 in the default suite, else 420)
 `;
 
@@ -76,9 +76,9 @@ const options = {
 };
 const { values, positionals } = orUsage(() => parseArgs({ options, allowPositionals: true }));
 const givenJobs = positiveInteger('jobs', values.jobs);
-/** A system test waits for timers and other processes during about a third of its time. */
+/** A test with real processes waits for them and for timers during about a third of its time. */
 const jobsOf = (suite: Suite): number =>
-  givenJobs ?? Math.min(availableParallelism() + (suite === 'system' ? 1 : 0), JOBS_MAX);
+  givenJobs ?? Math.min(availableParallelism() + (suite === 'default' ? 0 : 1), JOBS_MAX);
 const timeoutSeconds = positiveInteger('timeout', values.timeout);
 const isOn: Readonly<Record<Suite, boolean>> = {
   default: values.all || !(values.system || values.long),

@@ -216,22 +216,28 @@ await t.test('files that share a process get their own results, and the rest sti
 });
 
 await t.test('the directory decides the suite and the process', async (t) => {
-  for (const [path, suite, processKey] of [
-    ['packages/api/test/a.test.ts', 'default', 'packages/api'],
-    ['packages/api/test/nested/a.test.ts', 'default', 'packages/api'],
+  for (const [path, suite, neighbor] of [
+    ['packages/api/test/a.test.ts', 'default', 'packages/apiserver/test/b.test.ts'],
+    ['packages/api/test/nested/a.test.ts', 'default', 'packages/api/test/b.test.ts'],
+    ['packages/new/test/a.test.ts', 'default', 'packages/new/test/b.test.ts'],
     ['packages/api/test/isolated/a.test.ts', 'default'],
     ['packages/api/test/system/a.test.ts', 'system'],
     ['packages/api/test/long/a.test.ts', 'long'],
-    ['scripts/test/a.test.ts', 'default', 'scripts'],
+    ['scripts/test/a.test.ts', 'default', 'scripts/test/b.test.ts'],
     ['scripts/test/system/a.test.ts', 'system'],
-    ['test/integration/a.test.ts', 'default', 'test/integration'],
+    ['test/integration/a.test.ts', 'default', 'test/integration/b.test.ts'],
     ['test/integration/system/a.test.ts', 'system'],
     ['test/docs/a.test.ts', 'default'],
     ['test/e2e/a.test.ts', 'system'],
     ['test/e2e/long/a.test.ts', 'long'],
     ['test/interop/a.test.ts', 'long'],
   ] as const)
-    t.match(testFileAt(path), { suite, processKey: processKey ?? path }, path);
+    t.match(
+      testFileAt(path),
+      { suite, processKey: neighbor === undefined ? path : testFileAt(neighbor).processKey },
+      path,
+    );
+  t.not(testFileAt('packages/api/test/a.test.ts').processKey, testFileAt('packages/kubelet/test/a.test.ts').processKey);
   t.throws(() => testFileAt('test/new/a.test.ts'), /belongs to no suite/u);
   const files = ['packages/api/test/ip.test.ts', 'packages/api/test/meta.test.ts'].map(testFileAt);
   t.strictSame(stagesOf(files), [[files]]);
