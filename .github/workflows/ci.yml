@@ -45,6 +45,8 @@ jobs:
         with:
           node-version: '24'
       - run: npm run check
+      # As a contributor runs it: at the small scale, and without root.
+      - run: CI=false npm test
 
   # test/conformance is left out: it needs upstream's test program and images, which this repository does not build.
   long:
