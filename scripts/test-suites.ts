@@ -47,7 +47,7 @@ const PROCESS_NODES = /^test\/(?:e2e\/|compat\/compat\.)/u;
 
 /** The files that take minutes, and would otherwise keep a stage running when all others have ended. */
 const SLOWEST =
-  /\/(?:container-nodes|compat|package|e2e\/workloads|field-walk-replay|long\/growth|memory-limit|controller-faults)\.test\.ts$/u;
+  /\/(?:container-nodes|compat|package|e2e\/(?:workloads|volumes)|field-walk-replay|long\/growth|memory-limit|controller-faults)\.test\.ts$/u;
 
 export interface TestFile {
   /** Relative to the root. */

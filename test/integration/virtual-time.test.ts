@@ -92,7 +92,7 @@ await t.test('a token expires in cluster time, but certificates outlast 400 days
   await t.rejects((await issue()).listNode(), { code: 403 });
 });
 
-await t.test('a wait moves frozen time only as far as it must, and at most by its timeout', async (t) => {
+await t.test('a wait moves frozen time only as far as it must, and at most by its timeout', slow, async (t) => {
   const startMs = await align(1000);
   await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'long' }, spec: jobSpec('10m') });
   await t.rejects(cluster.waitFor('Job/long', hasSucceeded, { timeout: 500 }), /Time is frozen/u);

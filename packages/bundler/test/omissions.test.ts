@@ -1,10 +1,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { build, stop } from 'esbuild';
 import { omissions } from '../src/omissions.ts';
 
-await t.test('a source that needs omitted code fails the build', async (t) => {
+await t.test('a source that needs omitted code fails the build', slow, async (t) => {
   t.teardown(stop);
   const entry = join(t.testdir(), 'entry.ts');
   const bundle = async (source: string): Promise<unknown> => {

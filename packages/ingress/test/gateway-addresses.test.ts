@@ -180,6 +180,7 @@ await t.test(
 
 await t.test(
   'routes with wildcards, timeouts and encoded paths are served, and lose their status with the Gateway',
+  slow,
   async (t) => {
     const none = { ...http, name: 'none', hostname: 'none.test', allowedRoutes: { kinds: [{ kind: 'Boat' }] } };
     await newGateway('odd', { listeners: [http, none] });

@@ -1,4 +1,5 @@
 import { cidrsOverlap, parseCidrs } from '@naru/api';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { overlapsCluster } from '../src/backends/docker/network.ts';
 import { listRanges, rangeProblems, rangesOf, withFreeRanges } from '../src/spec/address-ranges.ts';
@@ -52,7 +53,7 @@ await t.test('an existing cluster keeps its ranges, and can gain those of IPv6',
   t.same(withFixedRanges(before, dual), dual);
 });
 
-await t.test('free ranges avoid the routes, each other and the defaults of all port bases', async (t) => {
+await t.test('free ranges avoid the routes, each other and the defaults of all port bases', slow, async (t) => {
   const clusters = Array.from(
     { length: 62 },
     (_, i) => ({ ...base, portBase: 6440 + 100 * i, ipFamily: 'dual' }) as const,

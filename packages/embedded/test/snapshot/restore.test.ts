@@ -51,7 +51,7 @@ await t.test('snapshots can be restored in any order, and controllers work after
   t.strictSame(await names('Pod'), [], 'the garbage collector knows the restored owners');
 });
 
-await t.test('cluster IPs, node ports and quota are taken or free as in the snapshot', async (t) => {
+await t.test('cluster IPs, node ports and quota are taken or free as in the snapshot', slow, async (t) => {
   const service = (name: string, spec: object): Manifest => ({
     kind: 'Service',
     metadata: { name },

@@ -1,3 +1,4 @@
+import { slow } from '@naru/testkit/scale';
 import type { Test } from '@naru/testkit/tap';
 import {
   changedStore,
@@ -134,7 +135,7 @@ export async function testSimulatedHistories(
   });
 
   for (const [name, sabotage] of Object.entries(violations))
-    await t.test(`${name} is detected`, async (t) => {
+    await t.test(`${name} is detected`, name === 'half a txn' ? {} : slow, async (t) => {
       const found = { byKey: 0, whole: 0, byRevision: 0, undecided: 0 };
       let seeds = 0;
       for (let seed = 1; seed <= faultySeeds; seed++) {
