@@ -92,31 +92,27 @@ await t.test('tar and sha256sum read a full backup, and it restores after they h
   t.ok(readFileSync(join(dir, 'a')).includes('the value'));
 });
 
-await t.test(
-  'a joined machine restores as a first machine, with copies of the files that it names',
-  slow,
-  async (t) => {
-    const dataDir = join(home, 'restored');
-    t.match(await run('restore', dataDir, full), /not the objects in etcd.*--listen \S+ does not apply/su);
-    const options = await resolveOptions(dataDir, {});
-    t.match(options, { portBase: 7440, etcd, backups: { retention: 2 } });
-    t.same([options.machine, options.listen], [undefined, undefined]);
-    t.same(await keysOf(dataDir), await keysOf(source));
-    const [encryption = '', policy = '', log, ca] = options.extraConfig?.map((each) => each.split('=')[1]) ?? [];
-    t.ok(encryption.startsWith(dataDir));
-    t.same([readFileSync(encryption, 'utf8'), readFileSync(policy, 'utf8')], ['encryption keys', 'audit policy']);
-    t.same([log, ca], ['audit.log', join(dataDir, 'pki', 'ca.crt')]);
-    for (const file of [encryption, join(dataDir, 'pki', 'sa.key')]) t.equal(statSync(file).mode & 0o777, 0o600);
+await t.test('a joined machine restores as a first machine, with copies of the files that it names', async (t) => {
+  const dataDir = join(home, 'restored');
+  t.match(await run('restore', dataDir, full), /not the objects in etcd.*--listen \S+ does not apply/su);
+  const options = await resolveOptions(dataDir, {});
+  t.match(options, { portBase: 7440, etcd, backups: { retention: 2 } });
+  t.same([options.machine, options.listen], [undefined, undefined]);
+  t.same(await keysOf(dataDir), await keysOf(source));
+  const [encryption = '', policy = '', log, ca] = options.extraConfig?.map((each) => each.split('=')[1]) ?? [];
+  t.ok(encryption.startsWith(dataDir));
+  t.same([readFileSync(encryption, 'utf8'), readFileSync(policy, 'utf8')], ['encryption keys', 'audit policy']);
+  t.same([log, ca], ['audit.log', join(dataDir, 'pki', 'ca.crt')]);
+  for (const file of [encryption, join(dataDir, 'pki', 'sa.key')]) t.equal(statSync(file).mode & 0o777, 0o600);
 
-    await t.rejects(run('restore', dataDir, full), /this cluster uses an external etcd/u);
-    await run('restore', dataDir, full, '--to-kv-raft');
-    const { etcd: _, ...withoutEtcd } = options;
-    t.same(await resolveOptions(dataDir, {}), withoutEtcd);
-    t.ok(contentOf(dataDir).some((each) => each.startsWith('kv-1/member/snap/')));
-    await run('reset', dataDir);
-    t.notOk(existsSync(dataDir));
-  },
-);
+  await t.rejects(run('restore', dataDir, full), /this cluster uses an external etcd/u);
+  await run('restore', dataDir, full, '--to-kv-raft');
+  const { etcd: _, ...withoutEtcd } = options;
+  t.same(await resolveOptions(dataDir, {}), withoutEtcd);
+  t.ok(contentOf(dataDir).some((each) => each.startsWith('kv-1/member/snap/')));
+  await run('reset', dataDir);
+  t.notOk(existsSync(dataDir));
+});
 
 await t.test(
   'an in-place restore gives a joined machine its own store, and replaces its lost keys',
@@ -202,7 +198,7 @@ await t.test('a damaged archive changes nothing', slow, async (t) => {
   );
 });
 
-await t.test('only a verified backup prunes, and only the backups of its own data directory', slow, async (t) => {
+await t.test('only a verified backup prunes, and only the backups of its own data directory', async (t) => {
   const dir = join(source, 'backups');
   const { id } = await openBackupRecord(source, 0);
   const own = [1000, 2000].map((timeMs) => backupName({ timeMs, host: 'an earlier name', id }));

@@ -37,26 +37,22 @@ await t.test('a CronJob runs at each scheduled time, in order, and keeps its his
 await t.test('deadlines and TTLs pass at their exact time', async (t) => {
   const { cluster, client, create, list, align } = await startTimed(t);
 
-  await t.test(
-    'a Job fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinished',
-    slow,
-    async (t) => {
-      await align();
-      await create(
-        'Job',
-        'slow',
-        jobOf({ activeDeadlineSeconds: 600, ttlSecondsAfterFinished: 60 }, { 'runs-for': '1h' }),
-      );
-      await cluster.advance('599s');
-      t.match(await list(jobs), [{ status: { active: 1 } }]);
-      await cluster.advance('1s');
-      t.equal(findCondition((await list(jobs))[0]?.status?.conditions, 'Failed')?.reason, 'DeadlineExceeded');
-      await cluster.advance('59s');
-      t.equal((await list(jobs)).length, 1);
-      await cluster.advance('1s');
-      t.same([await list(jobs), await list(pods)], [[], []]);
-    },
-  );
+  await t.test('a Job fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinished', async (t) => {
+    await align();
+    await create(
+      'Job',
+      'slow',
+      jobOf({ activeDeadlineSeconds: 600, ttlSecondsAfterFinished: 60 }, { 'runs-for': '1h' }),
+    );
+    await cluster.advance('599s');
+    t.match(await list(jobs), [{ status: { active: 1 } }]);
+    await cluster.advance('1s');
+    t.equal(findCondition((await list(jobs))[0]?.status?.conditions, 'Failed')?.reason, 'DeadlineExceeded');
+    await cluster.advance('59s');
+    t.equal((await list(jobs)).length, 1);
+    await cluster.advance('1s');
+    t.same([await list(jobs), await list(pods)], [[], []]);
+  });
 
   await t.test('an Event lasts an hour, plus up to a minute for a shared lease', slow, async (t) => {
     const involvedObject = { kind: 'Pod', name: 'any', ...inDefault };
