@@ -8,6 +8,8 @@ import { collectionOf, hasMinimalObject, minimalObject } from '../fuzz/minimal-o
 import { measureWrites } from '../growth-writes.ts';
 
 const SIZE = 4000;
+/** The JSON of 4,000 webhooks exceeds the store's request limit. They would be stored as protobuf, which costs more to read at any size. */
+const WEBHOOKS = 2000;
 const selected = new RegExp(process.env['FIELDS'] ?? '', 'u');
 const random = new SeededRandom(1);
 const visited = new Set<string>();
@@ -25,14 +27,17 @@ for (const resource of new Set([pods, ...builtInResources.filter(hasMinimalObjec
     const collection = collectionOf(resource, 'default');
     for (const field of fields) {
       let code: number | undefined;
-      const slow = await superlinearSteps(SIZE, async (size, measure) => {
-        const base = minimalObject(resource, number++, 'default');
-        if (resource === pods) (base['spec'] as JsonObject)['volumes'] = [{ name: 'n0' }];
-        const [object, changed] = [field.grow(base, size), field.grow(base, size, size / 2)];
-        const subresource = field.path[0] === 'status' ? '/status' : '';
-        const codes = await measureWrites(api, { collection, base, object, changed, subresource }, measure);
-        code ??= codes['create'];
-      }).catch((error: unknown) => [String(error)]);
+      const slow = await superlinearSteps(
+        field.path.join('.') === 'webhooks' ? WEBHOOKS : SIZE,
+        async (size, measure) => {
+          const base = minimalObject(resource, number++, 'default');
+          if (resource === pods) (base['spec'] as JsonObject)['volumes'] = [{ name: 'n0' }];
+          const [object, changed] = [field.grow(base, size), field.grow(base, size, size / 2)];
+          const subresource = field.path[0] === 'status' ? '/status' : '';
+          const codes = await measureWrites(api, { collection, base, object, changed, subresource }, measure);
+          code ??= codes['create'];
+        },
+      ).catch((error: unknown) => [String(error)]);
       t.strictSame(slow, [], `${field.title}: ${code}`);
     }
   });
