@@ -132,7 +132,7 @@ concurrently('a write waits for the only member to start, and is sent once', asy
   t.equal(member.writes, 1);
 });
 
-concurrently('a write does not wait at a member without a leader when another has one', slow, async (t) => {
+concurrently('a write does not wait at a member without a leader when another has one', async (t) => {
   await using client = await leaderlessClient(t, true, () => undefined);
   await t.rejects(client.put({ key }), { code: 'unknownFate', message: /the member is not responding/u });
   t.equal((await client.put({ key })).header.revision, 7);
