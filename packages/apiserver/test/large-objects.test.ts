@@ -2,6 +2,7 @@
 import { systemClock } from '@naru/component';
 import { PassThrough } from 'node:stream';
 import t from '@naru/testkit/tap';
+import { slow } from '@naru/testkit/scale';
 import { secrets, type UnstructuredObject } from '@naru/api';
 import { EtcdError } from '@naru/etcd';
 import { CacheWatcher } from '../src/cache/cache-watcher.ts';
@@ -13,7 +14,7 @@ import { ProtobufItems, protobufListBody } from '../src/server/handlers/protobuf
 import { encodeObject } from '../src/storage/object-codec.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { PAGE_KEYS_FIRST, PAGE_KEYS_MAX, scanRange, type RangeReader } from '../src/storage/range-scan.ts';
-import { etcdClientOf, startStore } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startStore } from './api-fixture.ts';
 import { asStored } from './object-fixture.ts';
 
 const MIB = 1024 * 1024;
@@ -109,4 +110,16 @@ await t.test('the history counts the large version that a small one with other l
   cache.put('/s/a', encodeObject({ ...secret('a', 0), metadata: { name: 'a', labels: { size: 'small' } } }), 2);
   t.throws(() => cache.watch(new CacheWatcher({ output: new PassThrough() }), { namespace: '' }, 1), { code: 410 });
   t.end();
+});
+
+await t.test('a watch replays more than its queue holds', slow, async (t) => {
+  await using store = await startStore();
+  await using api = await ApiFixture.start(store);
+  const path = '/api/v1/namespaces/default/secrets';
+  const { body } = await api.request('POST', path, { body: secret('large', 0) });
+  for (let i = 1; i <= 40; i++) await api.request('PUT', `${path}/large`, { body: secret('large', MIB + 4 * i) });
+  const types: string[] = [];
+  for await (const { type } of api.watch(`${path}?watch=1&resourceVersion=${body.metadata.resourceVersion}`))
+    if (types.push(type) === 40) break;
+  t.strictSame(types, Array(40).fill('MODIFIED'));
 });

@@ -1,7 +1,7 @@
 import { newExpired, type StatusError } from '@naru/api';
 import type { BodyWriter } from '@naru/component/http2';
 import type { Steps } from '@naru/component';
-import { writeSteps } from '../long-work/write-steps.ts';
+import { drained, writeSteps } from '../long-work/write-steps.ts';
 import {
   encodeFrame,
   encodeControlFrame,
@@ -18,6 +18,7 @@ export const WATCH_QUEUE_EVENTS_MAX = 10_000;
 const WATCH_QUEUE_BYTES_MAX = 32 * 1024 * 1024;
 /** Frames are gathered into writes of about this many bytes. */
 const WRITE_BYTES = 64 * 1024;
+const NO_FRAME = Buffer.alloc(0);
 
 export interface CacheWatcherOptions {
   /** The response stream, which is ended with the watch. */
@@ -48,7 +49,7 @@ export class CacheWatcher {
   #startRevision = 0;
   #queue: Buffer[] = [];
   #queueBytes = 0;
-  /** True while the initial objects are being written. Events are queued until then. */
+  /** True while the initial objects or the missed events are being written. New events are queued until then. */
   #starting = true;
   #ended = false;
 
@@ -70,17 +71,39 @@ export class CacheWatcher {
     this.#startRevision = revision;
   }
 
-  /** Writes the initial objects as ADDED events, with backpressure. No step may run once the output has ended. */
+  /** Writes the initial objects as ADDED events, with backpressure. */
   *initialSteps(initial: readonly CachedObject[], options: { readonly endBookmark: boolean }): Steps<void> {
-    const frames = initial.values().map((object) => {
+    yield* this.#writeSteps(initial.values(), (object) => {
       const encoder = this.#nextEncoder();
       this.#options.onEvent?.();
       return encoder === undefined ? encodeFrame('ADDED', object.bytes) : encoder.encode('ADDED', object);
     });
-    const rest = yield* writeSteps(this.#output, frames);
-    if (rest.length > 0) this.#output.write(rest);
     const end = options.endBookmark && this.#options.bookmark?.(this.#startRevision, true, this.#nextEncoder());
-    if (end instanceof Buffer) this.#output.write(end);
+    if (end instanceof Buffer && !this.#ended) this.#output.write(end);
+  }
+
+  /** Writes the matching events of the history, with backpressure. */
+  *replaySteps(events: IteratorObject<CacheEvent>): Steps<void> {
+    yield* this.#writeSteps(events, (event) => {
+      const type = this.#typeOf(event);
+      if (type === undefined) return NO_FRAME;
+      this.#options.onEvent?.();
+      const frame = event.frame(type, this.#nextEncoder());
+      event.releaseFrames();
+      return frame;
+    });
+  }
+
+  *#writeSteps<T>(items: IteratorObject<T>, frameOf: (item: T) => Buffer): Steps<void> {
+    const steps = writeSteps(this.#output, items.map(frameOf));
+    while (!this.#ended) {
+      const step = steps.next();
+      if (step.done !== true) yield step.value;
+      else {
+        if (step.value.length > 0 && !this.#output.write(step.value)) yield drained(this.#output);
+        return;
+      }
+    }
   }
 
   /** Sends the events that have been queued so far, and later ones as they come. */
@@ -95,7 +118,8 @@ export class CacheWatcher {
     const type = this.#typeOf(event);
     if (type === undefined) return false;
     this.#options.onEvent?.();
-    this.#push(event.frame(type, this.#nextEncoder()));
+    // While the watch starts, it is not known yet whether this frame will be the first.
+    this.#push(event.frame(type, this.#starting ? this.#encoder : this.#nextEncoder()));
     return true;
   }
 
@@ -158,7 +182,7 @@ export class CacheWatcher {
     this.#queue = taken === queue.length ? [] : queue.slice(taken);
   }
 
-  /** Ends the watch with an optional last frame. Frames that still wait for the client or for the initial objects are dropped. */
+  /** Ends the watch with an optional last frame. Frames that still wait for the client or for the watch's start are dropped. */
   end(last?: Buffer): void {
     if (this.#ended) return;
     this.flush();

@@ -90,6 +90,12 @@ export interface CacheLoader {
   finish(revision: number): void;
 }
 
+export interface StartedWatch {
+  /** Iterating throws StatusError Expired if the next event has been evicted in the meantime. */
+  readonly missed: IteratorObject<CacheEvent>;
+  readonly remove: () => void;
+}
+
 interface KeptSnapshot {
   readonly tree: Tree;
   /** The size of the objects that were replaced or deleted since a page was last read. */
@@ -436,19 +442,31 @@ export class WatchCache {
   }
 
   /**
-   * Adds a watcher and replays the events after `fromRevision` to it.
+   * Adds a watcher for future events. The caller replays the `missed` ones, from after `fromRevision` until now.
    * @throws StatusError Expired if the history does not reach back that far, or StorageReadError.
    */
-  watch(watcher: CacheWatcher, scope: WatchScope, fromRevision: number): () => void {
+  watch(watcher: CacheWatcher, scope: WatchScope, fromRevision: number): StartedWatch {
     this.checkReadable(scope);
-    if (fromRevision < this.#windowStart)
-      throw newExpired(`too old resource version: ${fromRevision} (${this.#windowStart})`);
+    this.#checkHistory(fromRevision);
     watcher.startAt(fromRevision);
-    for (let i = this.#firstAfter(fromRevision); i < this.#history.length; i++) {
-      const event = this.#history[i];
-      if (event !== undefined && inScope(event.object, scope)) watcher.deliver(event);
+    const missed = this.#eventsBetween(fromRevision, this.#changedRevision).filter(({ object }) =>
+      inScope(object, scope),
+    );
+    return { missed, remove: this.#watchers.add(watcher, scope) };
+  }
+
+  #checkHistory(revision: number): void {
+    if (revision < this.#windowStart) throw newExpired(`too old resource version: ${revision} (${this.#windowStart})`);
+  }
+
+  /** Reads the history one revision at a time, so that a slow client keeps no evicted event in memory. */
+  *#eventsBetween(after: number, until: number): Generator<CacheEvent, undefined, undefined> {
+    for (let revision = after; revision < until;) {
+      this.#checkHistory(revision);
+      const first = this.#firstAfter(revision);
+      revision = this.#history[first]?.revision ?? Infinity;
+      if (revision <= until) yield* this.#history.slice(first, this.#firstAfter(revision)) as CacheEvent[];
     }
-    return this.#watchers.add(watcher, scope);
   }
 
   /** Index of the first change after `revision`. */

@@ -28,7 +28,7 @@ export function* writeSteps(
   return Buffer.concat(gathered, size);
 }
 
-async function drained(output: BodyWriter): Promise<void> {
+export async function drained(output: BodyWriter): Promise<void> {
   if (output.destroyed || output.closed) return;
   await new Promise<void>((resolve) => {
     const done = (): void => {

@@ -4,7 +4,7 @@ import t from '@naru/testkit/tap';
 import { isGone, type UnstructuredObject } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { CacheWatcher } from '../../src/cache/cache-watcher.ts';
-import { WatchCache, type WatchCacheOptions } from '../../src/cache/watch-cache.ts';
+import { WatchCache, type StartedWatch, type WatchCacheOptions } from '../../src/cache/watch-cache.ts';
 import type { CachedObject } from '../../src/cache/cached-object.ts';
 import { OWN_WRITES_MAX } from '../../src/cache/own-writes.ts';
 import type { WatchScope } from '../../src/cache/watcher-index.ts';
@@ -42,6 +42,7 @@ interface Seen {
 class Client {
   readonly output = new PassThrough({ highWaterMark: 1 << 20 });
   readonly watcher: CacheWatcher;
+  readonly #missed: StartedWatch['missed'];
 
   constructor(
     cache: WatchCache,
@@ -57,11 +58,12 @@ class Client {
               Buffer.from(`{"type":"BOOKMARK","object":{"kind":"Pod","metadata":{"resourceVersion":"${revision}"}}}\n`)
           : undefined,
     });
-    cache.watch(this.watcher, options.scope ?? { namespace: '' }, from);
+    this.#missed = cache.watch(this.watcher, options.scope ?? { namespace: '' }, from).missed;
   }
 
   async begin(initial: readonly CachedObject[] = []): Promise<void> {
     await serverWork.run(this.watcher.initialSteps(initial, { endBookmark: false }));
+    await serverWork.run(this.watcher.replaySteps(this.#missed));
     this.watcher.goLive();
   }
 
@@ -288,6 +290,35 @@ await t.test('a watch that ends before its initial objects are written sends no 
   t.strictSame(await output.toArray(), [], 'the client would resume after that event, and miss the objects');
 });
 
+await t.test('a replay waits for its client, and fails with 410 once the next event is evicted', async (t) => {
+  const cache = newCache({ historyEventsMax: 20 });
+  cache.replace([], 1);
+  const put = (revision: number): void =>
+    cache.put(`${prefix}a/x`, pod('a', 'x', { node: 'n'.repeat(200_000) }), revision);
+  for (let revision = 2; revision < 20; revision++) put(revision);
+  const output = new PassThrough();
+  const watcher = new CacheWatcher({ output });
+  const replay = serverWork.run(watcher.replaySteps(cache.watch(watcher, { namespace: '' }, 1).missed));
+  await settle();
+  t.ok(output.writableLength < 500_000, 'the other events stay in the history');
+  for (let revision = 20; revision < 30; revision++) put(revision);
+  output.resume();
+  await t.rejects(replay, { code: 410 });
+});
+
+await t.test('a replay has all events of one revision', async (t) => {
+  const cache = newCache();
+  cache.replace([], 1);
+  for (const name of ['x', 'y', 'z']) cache.put(`${prefix}a/${name}`, pod('a', name), name === 'z' ? 3 : 2);
+  const client = new Client(cache, 1);
+  cache.put(`${prefix}a/late`, pod('a', 'late'), 4);
+  await client.begin();
+  t.strictSame(
+    client.seen().map(({ revision }) => revision),
+    ['2', '2', '3', '4'],
+  );
+});
+
 await t.test('events that arrive during the initial list are sent after it', async (t) => {
   const cache = newCache();
   const items = Array.from({ length: 500 }, (_, i) => ({
@@ -330,7 +361,7 @@ for (const [unit, limit] of Object.entries({ events: { queueEventsMax: 10 }, byt
       const slow = new PassThrough({ highWaterMark: 1 });
       let ended = 0;
       const watcher = new CacheWatcher({ output: slow, ...limit, onEnd: () => ended++ });
-      const remove = cache.watch(watcher, { namespace: '' }, 1);
+      const { remove } = cache.watch(watcher, { namespace: '' }, 1);
       watcher.goLive();
       const fast = new Client(cache, 1);
       await fast.begin();
@@ -482,13 +513,17 @@ await t.test('live watchers share a frame of another format, and the history doe
   const cache = newCache();
   let encoded = 0;
   const encoder = { key: 'other', encode: () => Buffer.from(String(++encoded)) };
-  const watch = () => cache.watch(new CacheWatcher({ output: new PassThrough(), encoder }), { namespace: '' }, 0);
-  watch();
-  watch();
+  const watch = async (): Promise<void> => {
+    const watcher = new CacheWatcher({ output: new PassThrough(), encoder });
+    await serverWork.run(watcher.replaySteps(cache.watch(watcher, { namespace: '' }, 0).missed));
+  };
+  await watch();
+  await watch();
   cache.put(`${prefix}a/x`, pod('a', 'x'), 1);
   t.equal(encoded, 1);
-  watch();
-  t.equal(encoded, 2);
+  await watch();
+  await watch();
+  t.equal(encoded, 3);
 });
 
 await t.test('a snapshot is dropped after 32 MiB of changes, unless its pages are being read', async (t) => {

@@ -39,7 +39,7 @@ interface WatchRequestOptions {
   readonly shutdown: AbortSignal;
 }
 
-/** Starts a watch and resolves once its initial objects are written. The watch then continues in the background. */
+/** Starts a watch and resolves once its initial objects or missed events are written. The watch then continues in the background. */
 export async function serveWatch(
   response: HttpResponse,
   reads: CacheReads,
@@ -98,11 +98,17 @@ export async function serveWatch(
     const revision = startsNow ? reads.revision : (resourceVersion ?? 0);
     const page = { ...scope, limit: 0, matches: converter === undefined ? matches : undefined };
     const initial = wantsInitial ? cache.page(page).objects : undefined;
-    remove = cache.watch(watcher, scope, revision);
+    const started = cache.watch(watcher, scope, revision);
+    ({ remove } = started);
     if (initial !== undefined) {
       const converted = (await converter?.objects(initial))?.filter((each) => matches?.(each) ?? true);
       await request.work.run(watcher.initialSteps(converted ?? initial, { endBookmark: sendInitialEvents === true }));
-    }
+    } else if (converter === undefined) await request.work.run(watcher.replaySteps(started.missed));
+    else
+      for (const event of started.missed) {
+        if (watcher.ended) break;
+        await request.work.run(watcher.replaySteps([await converter.event(event)].values()));
+      }
     watcher.goLive();
   } catch (error) {
     if (!isStatusError(error)) throw error;
