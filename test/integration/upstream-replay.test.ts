@@ -8,6 +8,7 @@ import { celCostsComparison } from '../interop/differential/cel-costs-comparison
 import { celTypesComparison } from '../interop/differential/cel-types-comparison.ts';
 import { crdStorageComparison } from '../interop/differential/crd-storage-comparison.ts';
 import { manifestsComparison } from '../interop/differential/manifests-comparison.ts';
+import { responsesComparison } from '../interop/http-responses/responses-comparison.ts';
 import { ingressComparison } from '../interop/ingress/ingress-comparison.ts';
 import { formatRecording, parseRecording } from '../interop/recording.ts';
 
@@ -42,6 +43,10 @@ await t.test(
     await replay(t, ingressComparison);
   },
 );
+
+await t.test("responses of users' programs are read as recorded from Go's client", async (t) => {
+  await replay(t, responsesComparison);
+});
 
 await t.test('a recording returns its answers only for the requests that were recorded', async (t) => {
   const [a, b] = [

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer } from 'node:https';
 import { createServer as createTcpServer, type AddressInfo } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
 import { text } from 'node:stream/consumers';
 import { alternativeNames, CertificateSigner, selfSign, type KeyPairPem } from '@naru/component';
 import t from '@naru/testkit/tap';
@@ -51,6 +52,16 @@ const unknownAuthority = ['certificate signed by unknown authority'];
 const expired = ['certificate has expired or is not yet valid'];
 const otherHost = { names: alternativeNames(['other.example.com']) };
 const wrongHost = ['certificate is valid for DNS:other.example.com, not localhost'];
+
+await t.test('a webhook may answer with 201, bare LF and large headers', async (t) => {
+  const serving = await authority({ names: alternativeNames(['localhost']) });
+  const response = `HTTP/1.0 201 Created\nSet-Cookie: ${'a'.repeat(20_000)}\n\n{"a":1}`;
+  await using server = createTlsServer(serving, (socket) => socket.once('data', () => socket.end(response)));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await using client = new WebhookClient({ endpointRouting: false, random: () => 0, uuid: () => '', now: Date.now });
+  const config = { url: `https://localhost:${(server.address() as AddressInfo).port}`, caBundle: btoa(serving.cert) };
+  t.strictSame(await client.post(config, {}, { store: new MemoryObjects(), timeoutMs: 30_000 }), { a: 1 });
+});
 
 await t.test('any certificate of the chain may be in the bundle', async (t) => {
   const root = await authority(named('root'));

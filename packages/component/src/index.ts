@@ -6,6 +6,7 @@ export { syncDirectory, writeAllDurably, writeDurably, writeDurablySync } from '
 export { handleClientError } from './http/client-errors.ts';
 export { acceptStream, type Connect } from './http/connect.ts';
 export { formatHead, isFieldValue, isToken, listMembers, trimSpace, type FieldList } from './http/fields.ts';
+export { ResponseParser, type ResponseHead } from './http/response-parser.ts';
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';
 export { http, https, keepParsingWhilePaused, refusePlainHttp, withoutSchemas } from './http/http.ts';
 export { isPortInUse, listen } from './http/listen.ts';
@@ -41,7 +42,7 @@ export {
 } from './pki/client-certificates.ts';
 export { DynamicTls, renewServer, RenewedConnections } from './pki/dynamic-tls.ts';
 export { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, signJwt, verifyJwt, type Claims } from './pki/jwt.ts';
-export { jwsAlgorithmOf, parseServiceAccountKey, parseServiceAccountPublicKeys } from './pki/keys.ts';
+export { encodePrivateKey, jwsAlgorithmOf, parseServiceAccountKey, parseServiceAccountPublicKeys } from './pki/keys.ts';
 export { needsRenewal } from './pki/renewal.ts';
 export { requestProblem } from './pki/request-signature.ts';
 export {

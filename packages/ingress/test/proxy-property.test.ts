@@ -3,11 +3,12 @@ import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createServer } from 'node:net';
 import fc from 'fast-check';
+import { ResponseParser } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { propertyRuns, slow } from '@naru/testkit/scale';
 import { encodePath, forwardedPath, normalizePath, pathAfterPrefix } from '../src/plan/model/normal-url.ts';
-import { ResponseParser } from '../src/proxy/response-parser.ts';
+import { RESPONSE_HEAD_BYTES_MAX } from '../src/proxy/limits.ts';
 import { http2Request, TestProxy, toBytes } from './proxy-fixture.ts';
 
 const runs = { ...propertyRuns(50), endOnFailure: true };
@@ -219,10 +220,14 @@ await t.test('any bytes of a client harm only its connection', async (t) => {
 await t.test('a response parses the same however it is split', async (t) => {
   const parse = (bytes: Buffer, step: number): string => {
     let seen = '';
-    const parser = new ResponseParser('GET', {
-      onHead: (head) => (seen += JSON.stringify(head)),
-      onData: (chunk) => (seen += chunk.toString('latin1')),
-    });
+    const parser = new ResponseParser(
+      'GET',
+      {
+        onHead: (head) => (seen += JSON.stringify(head)),
+        onData: (chunk) => (seen += chunk.toString('latin1')),
+      },
+      { headBytesMax: RESPONSE_HEAD_BYTES_MAX },
+    );
     let used = 0;
     try {
       while (used < bytes.length && !parser.isDone) used += parser.execute(bytes.subarray(used, used + step));

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { createServer as createTcpServer, type AddressInfo } from 'node:net';
 import { VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { LifecycleHooks } from '../src/pod/lifecycle-hooks.ts';
@@ -21,6 +21,17 @@ await t.test('the host may be an IPv6 address', async (t) => {
     result: 'success',
     output: /^\[::ffff:7f00:1\]:\d+ \/a\?b=c$/u,
   });
+});
+
+await t.test('a hand-written response passes, also if it does not wait for the request', async (t) => {
+  await using prober = new HttpProber({ userAgent: 'test' });
+  for (const headers of ['', `A: ${'a'.repeat(20_000)}\r\n`, 'Content-Length: 2\r\n'.repeat(2)]) {
+    await using server = createTcpServer((socket) => socket.resume().end(`HTTP/1.1 200 OK\n${headers}\nup`));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const { port } = server.address() as AddressInfo;
+    const answer = await prober.probe({ scheme: 'http', host: '127.0.0.1', port, path: '/', headers: [] }, 60_000);
+    t.strictSame(answer, { result: 'success', output: 'up' }, headers.slice(0, 17));
+  }
 });
 
 await t.test('a path cannot name another host', async (t) => {

@@ -1,7 +1,8 @@
 /** Connections and identity headers for requests to extension API servers. */
 import type { APIService } from '@naru/api';
 import type { TlsMaterial } from '@naru/component';
-import { Agent, buildConnector } from 'undici';
+import { lenientAgent } from '@naru/component/lenient-agent';
+import { buildConnector, type Agent } from 'undici';
 import { encodeHeader } from '../authentication/header-text.ts';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import { verifyingConnector } from '../webhook/verifying-connector.ts';
@@ -36,8 +37,7 @@ export function connectorOf(apiService: APIService, own: TlsMaterial, now: () =>
 }
 
 export function newAgent(connect: buildConnector.connector): Agent {
-  return new Agent({
-    connect,
+  return lenientAgent(connect, {
     // Over HTTP/2, undici would join the repeated X-Remote-Group headers into one value.
     allowH2: false,
     headersTimeout: 0,

@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { isJsonObject } from '@naru/api';
 import { decodeJwt, ExpiringCache, trustedAuthorities, type Claims, type Clock, type Logger } from '@naru/component';
-import { Agent } from 'undici';
+import { lenientAgent } from '@naru/component/lenient-agent';
+import type { Agent } from 'undici';
 import type { UserInfo } from './authenticator.ts';
 import { ClaimError, type MapClaims } from './claim-mapping.ts';
 import { fetchText, OidcIssuer } from './oidc-issuer.ts';
@@ -57,7 +58,7 @@ export class OidcAuthenticator {
     this.#options = options;
     this.#clock = clock;
     this.#logger = logger;
-    this.#agent = new Agent({ connect: trustedAuthorities(options.ca) });
+    this.#agent = lenientAgent(trustedAuthorities(options.ca));
     this.#cache = new ExpiringCache(clock, TOKENS_MAX);
     this.#issuer = new OidcIssuer(options.issuerUrl, this.#agent, options.discoveryUrl);
   }

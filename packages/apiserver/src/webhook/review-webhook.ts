@@ -14,7 +14,8 @@ import {
   type Clock,
   type TlsMaterial,
 } from '@naru/component';
-import { Agent, request } from 'undici';
+import { lenientAgent } from '@naru/component/lenient-agent';
+import { request, type Agent } from 'undici';
 import { validateSchema } from '@naru/api';
 import { responseText } from './response-text.ts';
 
@@ -87,7 +88,7 @@ export class ReviewWebhook {
     this.#connections = new RenewedConnections(tls, (current) => {
       const servername = serverName === undefined ? {} : { servername: serverName };
       const connect = { ...clientTlsOptions(current), rejectUnauthorized: !insecure, ...servername };
-      return new Agent({ connect });
+      return lenientAgent(connect);
     });
   }
 

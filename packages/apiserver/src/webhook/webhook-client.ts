@@ -2,8 +2,9 @@
 import { once } from 'node:events';
 import { posix } from 'node:path';
 import { parseJson, type Model } from '@naru/api';
-import { Agent, request, type Dispatcher } from 'undici';
+import { request, type Agent, type Dispatcher } from 'undici';
 import { timeoutSignal, type RestClientMetrics, type VirtualTime } from '@naru/component';
+import { lenientAgent } from '@naru/component/lenient-agent';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { responseText } from './response-text.ts';
 import { originOf, ServiceResolver, type ServiceResolverOptions } from './service-resolver.ts';
@@ -107,7 +108,8 @@ export class WebhookClient {
     }
     // Errors reach the API's clients, so they never quote another server that the webhook redirected to.
     const { statusCode, isForeign } = answer;
-    if (statusCode !== 200)
+    // The successes of client-go. Web frameworks often answer a POST with 201.
+    if (statusCode < 200 || statusCode > 206)
       throw new Error(text === '' || isForeign ? `unexpected status code ${statusCode}` : text.trim());
     try {
       return parseJson(text);
@@ -184,7 +186,7 @@ export class WebhookClient {
       }
     }
     const ca = Buffer.from(caBundle ?? '', 'base64').toString();
-    const agent = new Agent({ connect: verifyingConnector({ ca, serverName, now: this.#now }) });
+    const agent = lenientAgent(verifyingConnector({ ca, serverName, now: this.#now }));
     this.#agents.set(key, agent);
     return agent;
   }

@@ -25,6 +25,13 @@ export function parsePrivateKey(pem: string): KeyObject {
   }
 }
 
+const keyEncodings: Readonly<Record<string, 'sec1' | 'pkcs1'>> = { ec: 'sec1', rsa: 'pkcs1' };
+
+/** The PEM that kubeadm writes. Some clients, such as fabric8, take the type of a key from its label. */
+export function encodePrivateKey(key: KeyObject): string {
+  return key.export({ type: keyEncodings[key.asymmetricKeyType ?? ''] ?? 'pkcs8', format: 'pem' }).toString();
+}
+
 const curveAlgorithms: Readonly<Record<string, string>> = {
   prime256v1: 'ES256',
   secp384r1: 'ES384',

@@ -1,7 +1,7 @@
 /** Forwards one request to one endpoint, with backpressure and timeouts in both directions. */
 import type { ServerResponse } from 'node:http';
 import { isIP, type Socket } from 'node:net';
-import { formatHead, type Cancel, type Clock, type FieldList } from '@naru/component';
+import { formatHead, type Cancel, type Clock, type FieldList, type ResponseHead } from '@naru/component';
 import { Http2Response } from '@naru/component/http2';
 import { normalizeHost } from '../plan/model/normal-url.ts';
 import type { RouteFilters, Transport } from '../plan/model/route.ts';
@@ -12,7 +12,6 @@ import {
   type BackendStream,
   type Pool,
   type ResponseHandler,
-  type ResponseHead,
 } from './backend.ts';
 import { endToEndFields, forwardedResponseHeaders, toRecord } from './headers.ts';
 import { CLIENT_STALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, EARLY_HINTS_MAX, TUNNEL_IDLE_TIMEOUT_MS } from './limits.ts';

@@ -1,6 +1,6 @@
 /** The interface between the proxy and its HTTP/1.1 and HTTP/2 connections to backends. */
 import type { Socket } from 'node:net';
-import type { FieldList } from '@naru/component';
+import type { FieldList, ResponseHead } from '@naru/component';
 
 export interface BackendRequest {
   readonly method: string;
@@ -13,15 +13,6 @@ export interface BackendRequest {
   readonly bodyBytes: number | undefined;
   /** The protocols to offer in an Upgrade header. */
   readonly upgrade: string | undefined;
-}
-
-export interface ResponseHead {
-  readonly status: number;
-  /** Undefined for HTTP/2. */
-  readonly reason: string | undefined;
-  /** Headers with lowercase names, without Content-Length. */
-  readonly headers: FieldList;
-  readonly contentLength: number | undefined;
 }
 
 /** Receives one response. The last call is `onEnd`, `onUpgrade` or `onError`, unless the stream is aborted. */

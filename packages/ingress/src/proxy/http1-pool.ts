@@ -5,7 +5,7 @@
  * half as much CPU again per request.
  */
 import type { Socket } from 'node:net';
-import { formatHead, type Clock } from '@naru/component';
+import { formatHead, ResponseParser, type Clock } from '@naru/component';
 import {
   NoResponseError,
   type BackendConnection,
@@ -16,14 +16,14 @@ import {
   type ResponseHandler,
 } from './backend.ts';
 import type { Dialer } from './dialer.ts';
-import { BACKEND_IDLE_TIMEOUT_MS, IDLE_CONNECTIONS_MAX } from './limits.ts';
-import { ResponseParser } from './response-parser.ts';
+import { BACKEND_IDLE_TIMEOUT_MS, IDLE_CONNECTIONS_MAX, RESPONSE_HEAD_BYTES_MAX } from './limits.ts';
 
 /** A connection is retired this long before the timeout of the backend's Keep-Alive header. */
 const KEEP_ALIVE_MARGIN_MS = 1000;
 const KEEP_ALIVE_MS_MAX = 60_000;
 /** Methods whose empty body is announced, because some servers otherwise respond with 411. */
 const expectsBody: ReadonlySet<string> = new Set(['POST', 'PUT', 'PATCH']);
+const parserOptions = { headBytesMax: RESPONSE_HEAD_BYTES_MAX };
 
 export class Http1Pool implements Pool {
   readonly #dialer: Dialer;
@@ -103,7 +103,7 @@ class Http1Connection implements BackendConnection, BackendStream {
 
   send(request: BackendRequest, handler: ResponseHandler): BackendStream {
     const { method, url, host, headers, bodyBytes, upgrade } = request;
-    const parser = new ResponseParser(method, handler);
+    const parser = new ResponseParser(method, handler, parserOptions);
     this.#current = {
       handler,
       parser,

@@ -1,5 +1,6 @@
 import { formatHostPort, messageOf, timeoutSignal } from '@naru/component';
-import { Agent, request } from 'undici';
+import { lenientAgent } from '@naru/component/lenient-agent';
+import { request } from 'undici';
 
 /** How much of a response body or a command's output a probe keeps, as upstream. */
 export const OUTPUT_BYTES_MAX = 10 * 1024;
@@ -24,7 +25,7 @@ export interface HttpTarget {
 
 /** Sends each HTTP probe on a new connection. Server certificates are not verified, as upstream. */
 export class HttpProber implements AsyncDisposable {
-  readonly #agent = new Agent({ pipelining: 0, connect: { rejectUnauthorized: false } });
+  readonly #agent = lenientAgent({ rejectUnauthorized: false }, { pipelining: 0 });
   readonly #userAgent: string;
 
   constructor(options: { readonly userAgent: string }) {

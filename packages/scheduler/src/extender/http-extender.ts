@@ -2,7 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import { checkTls, clientTlsOptions, timeoutSignal, type TlsMaterial } from '@naru/component';
 import { initAndRegularContainers, type Binding, type Node, type Pod, type Stored } from '@naru/api';
-import { Agent, request } from 'undici';
+import { lenientAgent } from '@naru/component/lenient-agent';
+import { request, type Agent } from 'undici';
 import type { ExtenderConfig } from './extender-config.ts';
 
 /** Response size limit, enough for the node list of a large cluster. */
@@ -186,11 +187,9 @@ export async function readExtenderTls({ tls }: ExtenderConfig): Promise<TlsMater
 
 async function newAgent(config: ExtenderConfig): Promise<Agent> {
   const { insecure, serverName } = config.tls;
-  return new Agent({
-    connect: {
-      ...clientTlsOptions(await readExtenderTls(config)),
-      rejectUnauthorized: insecure !== true,
-      ...(serverName === undefined ? {} : { servername: serverName }),
-    },
+  return lenientAgent({
+    ...clientTlsOptions(await readExtenderTls(config)),
+    rejectUnauthorized: insecure !== true,
+    ...(serverName === undefined ? {} : { servername: serverName }),
   });
 }

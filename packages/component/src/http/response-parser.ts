@@ -1,5 +1,5 @@
 /**
- * An incremental parser for one HTTP/1.1 response (RFC 9112). Ambiguous framing is an error.
+ * An incremental parser for one HTTP/1.1 response (RFC 9112). Ambiguous framing is an error, unless the parser is lenient.
  *
  *     response = *( 1xx-head ) head [ body ]
  *     head     = "HTTP/1." DIGIT SP 3DIGIT [ SP reason ] EOL *( field EOL ) EOL
@@ -7,12 +7,36 @@
  *     chunked  = *( 1*HEXDIG [ ";" extensions ] EOL bytes EOL ) "0" EOL *( field EOL ) EOL
  *     EOL      = [ CR ] LF
  */
-import { isFieldValue, isToken, listMembers, trimSpace, type FieldList } from '@naru/component';
-import type { ResponseHandler, ResponseHead } from './backend.ts';
-import { RESPONSE_HEAD_BYTES_MAX } from './limits.ts';
+import { isFieldValue, isToken, listMembers, trimSpace, type FieldList } from './fields.ts';
+
+export interface ResponseHead {
+  readonly status: number;
+  /** Undefined for HTTP/2. */
+  readonly reason: string | undefined;
+  /** Headers with lowercase names, without Content-Length. */
+  readonly headers: FieldList;
+  readonly contentLength: number | undefined;
+}
+
+interface Handler {
+  /** Also called for informational responses. */
+  onHead(head: ResponseHead): void;
+  onData(chunk: Buffer): void;
+}
+
+export interface ParserOptions {
+  /** The size limit of the status line and headers, and of the trailers. */
+  readonly headBytesMax: number;
+  /**
+   * Whether to read a malformed head as Go's client does. Its connection is then not kept alive, so that no other response can
+   * be affected.
+   */
+  readonly isLenient?: boolean;
+}
 
 const LINE_FEED = 0x0a;
 const statusLine = /^HTTP\/1\.\d [1-9]\d\d(?: |$)/u;
+const lenientStatusLine = /^HTTP\/(\d\.\d) +([1-9]\d\d)(?: |$)/u;
 const chunkSizeLine = /^0*[\da-fA-F]{1,12}[ \t]*(?:;|$)/u;
 const decimal = /^\d{1,15}$/u;
 
@@ -34,8 +58,11 @@ export class ResponseParser {
   keepAliveMs: number | undefined;
   /** The head of a 101 response. Parsing stops after it. */
   upgrade: ResponseHead | undefined;
-  readonly #handler: Pick<ResponseHandler, 'onHead' | 'onData'>;
+  readonly #handler: Handler;
   readonly #method: string;
+  readonly #options: ParserOptions;
+  /** Whether only a lenient parser accepts the response. */
+  #isMalformed = false;
   #state: State = 'status';
   #statusLine = '';
   #fields: string[] = [];
@@ -46,7 +73,8 @@ export class ResponseParser {
   /** Bytes left of the current body or chunk. */
   #remaining = 0;
 
-  constructor(method: string, handler: Pick<ResponseHandler, 'onHead' | 'onData'>) {
+  constructor(method: string, handler: Handler, options: ParserOptions) {
+    this.#options = options;
     this.#method = method;
     this.#handler = handler;
   }
@@ -87,7 +115,7 @@ export class ResponseParser {
     const found = bytes.indexOf(LINE_FEED, start);
     const end = found === -1 ? bytes.length : found;
     this.#sectionBytes += end - start + 1;
-    if (this.#sectionBytes > RESPONSE_HEAD_BYTES_MAX) throw new Error('response headers are too large');
+    if (this.#sectionBytes > this.#options.headBytesMax) throw new Error('response headers are too large');
     const line = this.#line + bytes.toString('latin1', start, end);
     if (found === -1) {
       this.#sectionBytes--;
@@ -100,14 +128,9 @@ export class ResponseParser {
   }
 
   #onLine(line: string): void {
-    if (!isFieldValue(line)) throw new Error('control character in the response');
-    if (this.#state === 'status') {
-      // Some servers send an empty line after a body.
-      if (line === '') return;
-      if (!statusLine.test(line)) throw new Error('invalid status line');
-      this.#statusLine = line;
-      this.#state = 'headers';
-    } else if (this.#state === 'chunk-size') {
+    if (this.#state === 'status') this.#onStatusLine(line);
+    else if (!isFieldValue(line)) throw new Error('control character in the response');
+    else if (this.#state === 'chunk-size') {
       if (!chunkSizeLine.test(line)) throw new Error('invalid chunk size');
       this.#remaining = Number.parseInt(line, 16);
       this.#enter(this.#remaining === 0 ? 'trailers' : 'chunk');
@@ -119,17 +142,40 @@ export class ResponseParser {
     else this.#enter('done');
   }
 
+  /** @throws Error unless the parser is lenient */
+  #tolerate(problem: string): void {
+    if (this.#options.isLenient !== true) throw new Error(problem);
+    this.#isMalformed = true;
+  }
+
+  #onStatusLine(line: string): void {
+    // Some servers send an empty line after a body.
+    if (line === '') return;
+    this.#state = 'headers';
+    this.#statusLine = line;
+    if (statusLine.test(line) && isFieldValue(line)) return;
+    const [, version = '', status] = lenientStatusLine.exec(line) ?? [];
+    if (status === undefined) throw new Error('invalid status line');
+    this.#tolerate('invalid status line');
+    this.#statusLine = `HTTP/1.${version < '1.1' ? 0 : 1} ${status}`;
+  }
+
   #onField(line: string): void {
     const fields = this.#fields;
     // A proxy replaces line folding with a space (5.2), and removes spaces before the colon (5.1).
     if (line.startsWith(' ') || line.startsWith('\t')) {
       if (fields.length === 0) throw new Error('invalid header line');
-      fields.push(trimSpace(`${fields.pop()} ${trimSpace(line)}`));
+      const [before = '', more] = [fields.pop(), trimSpace(line)];
+      fields.push(before === '' || more === '' ? before + more : `${before} ${more}`);
       return;
     }
     const colon = line.indexOf(':');
-    const name = colon === -1 ? '' : trimSpace(line.slice(0, colon));
-    if (!isToken(name)) throw new Error('invalid header name');
+    let name = colon === -1 ? '' : line.slice(0, colon);
+    if (this.#options.isLenient !== true) name = trimSpace(name);
+    if (!isToken(name)) {
+      if (!isToken(name.replaceAll(' ', ''))) throw new Error('invalid header name');
+      this.#tolerate('invalid header name');
+    }
     fields.push(name.toLowerCase(), trimSpace(line.slice(colon + 1)));
   }
 
@@ -173,6 +219,12 @@ export class ResponseParser {
         contentLength = Number(value);
         continue;
       }
+      // For Go, a name with a space is that of an unknown header.
+      if (this.#isMalformed && !isToken(name)) continue;
+      if (name === 'transfer-encoding' && this.#options.isLenient === true && this.#statusLine[7] === '0') {
+        this.#isMalformed = true;
+        continue;
+      }
       if (name === 'transfer-encoding') {
         if (isChunked || value.toLowerCase() !== 'chunked') throw new Error('unsupported Transfer-Encoding');
         isChunked = true;
@@ -186,8 +238,11 @@ export class ResponseParser {
       }
       headers.push(name, value);
     }
-    if (isChunked && contentLength !== undefined) throw new Error('both Transfer-Encoding and Content-Length');
-    this.keepAlive = isPersistent && !isClosing;
+    if (isChunked && contentLength !== undefined) {
+      this.#tolerate('both Transfer-Encoding and Content-Length');
+      contentLength = undefined;
+    }
+    this.keepAlive = isPersistent && !isClosing && !this.#isMalformed;
     return { headers, contentLength, isChunked };
   }
 
