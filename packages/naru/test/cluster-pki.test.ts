@@ -1,4 +1,4 @@
-import { createHash, createPublicKey, X509Certificate } from 'node:crypto';
+import { createHash, createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
 import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer, request } from 'node:https';
 import { basename, join } from 'node:path';
@@ -33,6 +33,31 @@ await t.test('the hash of a CA is the one that kubeadm prints, and survives rene
   t.equal(caCertHash((await authority.renewed(Date.now())).pem.cert), caCertHash(authority.pem.cert));
 });
 
+await t.test(
+  'keys in PKCS#8 are converted to the encoding of kubeadm, and the rest of a kubeconfig stays',
+  async (t) => {
+    const dir = t.testdir();
+    await ensureClusterPki(pkiIn(dir));
+    const names = ['admin.kubeconfig', 'admin.pem', 'scheduler.kubeconfig', join('pki', 'apiserver.key')];
+    const readAll = async (): Promise<string[]> =>
+      await Promise.all(names.map(async (name) => await readFile(join(dir, name), 'utf8')));
+    await writeFile(join(dir, 'admin.kubeconfig'), '# my comment\n', { flag: 'a' });
+    const current = await readAll();
+    const asPkcs8 = (text: string): string =>
+      text.replace(/-----BEGIN EC PRIVATE KEY-----[^-]+-----END EC PRIVATE KEY-----\n/u, (key) =>
+        createPrivateKey(key).export({ type: 'pkcs8', format: 'pem' }).toString(),
+      );
+    for (const [i, name] of names.entries()) {
+      const old = asPkcs8(current[i] ?? '').replaceAll(/LS0t[\w+/=]+/gu, (data) => btoa(asPkcs8(atob(data))));
+      t.not(old, current[i], `${name} has an EC PRIVATE KEY`);
+      await writeFile(join(dir, name), old);
+    }
+    await ensureClusterPki(pkiIn(dir));
+    t.strictSame(await readAll(), current);
+    t.equal((await stat(join(dir, 'admin.kubeconfig'))).mode & 0o777, 0o600);
+  },
+);
+
 await t.test('certificates have the right CA, subject and file mode, and are kept on the next start', async (t) => {
   const dir = t.testdir();
   const pki = pkiIn(dir);
@@ -58,7 +83,7 @@ await t.test('certificates have the right CA, subject and file mode, and are kep
   t.ok((await certificate('kubelet-2')).verify(ca.publicKey), 'a new node is certified by the same CA');
   await mutualTls(t, read);
   const pem = await readFile(join(dir, 'admin.pem'), 'utf8');
-  t.match(pem, /^(-----BEGIN (CERTIFICATE|PRIVATE KEY)-----\n[^-]+-----END \2-----\n){3}$/u);
+  t.match(pem, /^(-----BEGIN (CERTIFICATE|EC PRIVATE KEY)-----\n[^-]+-----END \2-----\n){3}$/u);
   t.ok(new X509Certificate(pem).verify(ca.publicKey), 'the certificate comes first');
   t.equal(createPublicKey(await read('sa.pub')).asymmetricKeyType, 'rsa', 'tokens are signed with RS256');
   for (const name of ['admin.pem', 'admin.kubeconfig', 'pki/ca.key', 'pki/sa.key', 'pki/apiserver.key'])

@@ -17,7 +17,7 @@ import { isIP } from 'node:net';
 import type { JsonGeneralName } from '@peculiar/x509';
 import type { CertificateRequest } from './certificate-request.ts';
 import { contentOf, der, membersOf, oid, type Tag } from './der.ts';
-import { keyTypeOf, type KeyType } from './keys.ts';
+import { encodePrivateKey, keyTypeOf, type KeyType } from './keys.ts';
 
 /** A certificate and its private key, in PEM. */
 export interface KeyPairPem {
@@ -139,7 +139,6 @@ function algorithmOf(key: KeyObject): { readonly hash: string | null; readonly i
 }
 
 const generateKey = (): KeyObject => generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
-const pemOf = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
 const publicKeyOf = (key: KeyObject): Buffer => createPublicKey(key).export({ type: 'spki', format: 'der' });
 
 function encodeString(type: string, value: SubjectFields[number][string][number]): Buffer {
@@ -261,11 +260,14 @@ function certify(
   key = generateKey(),
 ): KeyPairPem {
   const subject = { name: encodeName(template.subject), publicKey: publicKeyOf(key), names };
-  return { cert: signCertificate(issuer ?? { name: subject.name, key }, subject, template), key: pemOf(key) };
+  return {
+    cert: signCertificate(issuer ?? { name: subject.name, key }, subject, template),
+    key: encodePrivateKey(key),
+  };
 }
 
 /** Creates a P-256 key, in PEM. */
-export const newPrivateKey = (): string => pemOf(generateKey());
+export const newPrivateKey = (): string => encodePrivateKey(generateKey());
 
 /** Creates a P-256 key and a certificate for it, synchronously. Without a CA, the certificate is self-signed. */
 export function newCertificate(template: CertificateTemplate, ca?: KeyPairPem): KeyPairPem {
@@ -298,7 +300,7 @@ export async function newCertificateRequest(
     publicKeyOf(key),
     der(contextTags.attributes, attribute),
   );
-  return { request: signedPem('CERTIFICATE REQUEST', content, key), key: pemOf(key) };
+  return { request: signedPem('CERTIFICATE REQUEST', content, key), key: encodePrivateKey(key) };
 }
 
 /**

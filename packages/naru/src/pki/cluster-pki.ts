@@ -25,7 +25,7 @@ import {
   type CertificateRequest,
 } from './certificate-authority.ts';
 import { isFromFuture } from './certificate-expiry.ts';
-import { isPair, readPem, writePair, writePrivate } from './pem-files.ts';
+import { convertKey, isPair, readPem, writePair, writePrivate } from './pem-files.ts';
 import { ensureAuthority, ensureServiceAccountKey } from './root-keys.ts';
 
 /** The names that the certificates must cover. If nodes or members are added later, their certificates are issued then. */
@@ -145,7 +145,8 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
   ): Promise<Identity> => {
     const path = join(kubeconfigDir, `${file}.kubeconfig`);
     const found = await readIdentity(path, CLUSTER_NAME);
-    if (found?.server === server && found.ca === ca.pem.cert && !isDue(found.cert)) return found;
+    if (found?.server === server && found.ca === ca.pem.cert && !isDue(found.cert))
+      return { ...found, key: await convertKey(path, found.key) };
     const isDamaged = found === undefined && existsSync(path);
     const pair = await ca.issue({ commonName, organizations, usages: ['client'] }, nowMs, lifeMs);
     const config = (file === 'admin' ? adminKubeconfig : kubeconfigOf)(server, commonName, {
@@ -161,7 +162,10 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     const [cert, key = ''] = await Promise.all([readPem(`${path}.crt`), readPem(`${path}.key`)]);
     const isWhole = cert !== undefined && isPair({ cert, key });
     // Check the issuer too, because the CA may have been replaced.
-    if (isWhole && !isDue(cert) && by.issued(cert) && matchesRequest(cert, request)) return;
+    if (isWhole && !isDue(cert) && by.issued(cert) && matchesRequest(cert, request)) {
+      await convertKey(`${path}.key`, key);
+      return;
+    }
     await writePair(path, await by.issue(request, nowMs, lifeMs));
     if (cert !== undefined && !isWhole) onRebuilt(`${path}.crt or its key`);
   };

@@ -2,7 +2,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
-import { writeAllDurably, writeDurably, type KeyPairPem } from '@naru/component';
+import { encodePrivateKey, writeAllDurably, writeDurably, type KeyPairPem } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 
 const PRIVATE_MODE = 0o600;
@@ -48,6 +48,20 @@ export async function writePair(path: string, pair: KeyPairPem): Promise<void> {
     { name: `${basename(path)}.key`, text: pair.key, mode: PRIVATE_MODE },
     { name: `${basename(path)}.crt`, text: pair.cert, mode: PUBLIC_MODE },
   ]);
+}
+
+/**
+ * Converts a key from the PKCS#8 of naru 0.4 and earlier, in its own file or in a kubeconfig. The rest of the file stays.
+ * @returns the key as it is now stored
+ */
+export async function convertKey(path: string, key: string): Promise<string> {
+  if (!key.startsWith('-----BEGIN PRIVATE KEY-----')) return key;
+  const converted = encodePrivateKey(createPrivateKey(key));
+  const base64 = (pem: string): string => Buffer.from(pem).toString('base64');
+  const before = (await readPem(path)) ?? '';
+  const after = before.replace(key, converted).replaceAll(base64(key), base64(converted));
+  if (after !== before) await writePrivate(path, after);
+  return converted;
 }
 
 /** The error for commands that only read credentials. `naru up` regenerates the file, or explains why it cannot. */

@@ -5,7 +5,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPair, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { messageOf, parseServiceAccountKey } from '@naru/component';
+import { encodePrivateKey, messageOf, parseServiceAccountKey } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { isFromFuture } from './certificate-expiry.ts';
@@ -85,5 +85,5 @@ export async function ensureServiceAccountKey(dir: string, onRebuilt: (path: str
 /** An RSA key, as kubeadm creates: RS256 is the only algorithm that every OpenID Connect client accepts. */
 async function newKey(): Promise<string> {
   const { privateKey } = await promisify(generateKeyPair)('rsa', { modulusLength: 2048 });
-  return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+  return encodePrivateKey(privateKey);
 }

@@ -1,5 +1,5 @@
 /** Issues the Secrets of Certificates, for self-signed and CA issuers. */
-import { createHash } from 'node:crypto';
+import { createHash, createPrivateKey } from 'node:crypto';
 import { keyOf, namespaceOf, secrets, setCondition, type Resource, type Secret, type Stored } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { newCertificate, type KeyPairPem } from '@naru/component';
@@ -78,7 +78,9 @@ function dataOf(
   };
   const { cert, key } = newCertificate(template, authority);
   const chain = authority === undefined || authority.cert === authority.root ? cert : cert + authority.cert;
-  return { 'tls.crt': encode(chain), 'tls.key': encode(key), 'ca.crt': encode(authority?.root ?? cert) };
+  // Servers in every language read PKCS#8, whichever `privateKey.encoding` their Certificate asks for.
+  const pkcs8 = createPrivateKey(key).export({ type: 'pkcs8', format: 'pem' }).toString();
+  return { 'tls.crt': encode(chain), 'tls.key': encode(pkcs8), 'ca.crt': encode(authority?.root ?? cert) };
 }
 
 /** @throws Error with the message of the Ready condition */
