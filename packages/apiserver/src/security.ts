@@ -66,6 +66,7 @@ export function createAccessControl(
     disable: config.disableAdmissionPlugins,
     config: config.admissionConfig,
     allowsPrivileged: config.allowsPrivileged,
+    limitsAnonymous: config.anonymous === undefined,
     imageAdvice: config.imageAdvice,
     allowedLoopbackCidrs: loopbackCidrsOf(config),
     mountServiceAccountTokens: config.serviceAccounts.signingKey !== undefined,

@@ -30,6 +30,7 @@ import { fakeNodePodCidrs } from './fake-node-pod-cidrs.ts';
 import { loopbackAddresses } from './loopback-addresses.ts';
 import { addonRestriction } from './addon-restriction.ts';
 import { alwaysPullImages } from './always-pull-images.ts';
+import { anonymousBindingWarning } from './anonymous-binding-warning.ts';
 import { denyPrivileged } from './deny-privileged.ts';
 import { denyServiceExternalIps } from './deny-service-external-ips.ts';
 import { eventRateLimit } from './event-rate-limit.ts';
@@ -50,6 +51,8 @@ interface AdmissionOptions {
   readonly allowedLoopbackCidrs?: readonly string[];
   /** `--allow-privileged`. Default true. */
   readonly allowsPrivileged?: boolean | undefined;
+  /** Whether most anonymous requests get 401 only because `--anonymous-auth` is not set. */
+  readonly limitsAnonymous?: boolean;
   /** `--image-advice`. */
   readonly imageAdvice?: string | undefined;
   readonly webhooks: WebhookClient;
@@ -162,6 +165,7 @@ export function createAdmissionPlugins(options: AdmissionOptions): readonly Admi
     deviceAdminAccess,
     addonRestriction,
     ...(options.allowsPrivileged === false ? [denyPrivileged] : []),
+    ...(options.limitsAnonymous === true ? [anonymousBindingWarning] : []),
     ...(options.authorizer === undefined ? [] : [rbacEscalation(options.authorizer)]),
   ];
   return [...checks, ...on(inTree), withReinvocation(on(inTree), on(mutations)), ...on(validations)];
