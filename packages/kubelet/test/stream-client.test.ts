@@ -46,7 +46,7 @@ const streams = { stdin: false, tty: false };
 const urlOf = (port: number): string => `http://127.0.0.1:${port}/exec/token`;
 
 await t.test('URLs without a scheme or with an unspecified address mean the local host', async (t) => {
-  const port = await serve(t, 'stderr', answering([], JSON.stringify(exitStatus(3))));
+  const port = await serve(t, 'stderr', answering([], JSON.stringify(exitStatus(3, 'failed'))));
   for (const start of ['//[::]', '//0.0.0.0', '//', '//127.0.0.1', 'http://[::]', 'http://'])
     t.equal(await (await execByUrl(`${start}:${port}/cri/exec/token`, streams)).exited, 3, start);
   for (const url of ['', '/cri/exec/token', 'unix:///run/stream.sock'])
@@ -82,7 +82,7 @@ await t.test('output and exit code survive a runtime that disconnects before the
   const closed = Promise.withResolvers<unknown>();
   const port = await serve(t, 'stderr', (stream, socket) => {
     socket.once('finish', closed.resolve);
-    answering(chunks, JSON.stringify(exitStatus(7)))(stream, socket);
+    answering(chunks, JSON.stringify(exitStatus(7, 'failed')))(stream, socket);
   });
   const { stdout, exited } = await execByUrl(urlOf(port), streams);
   await closed.promise;

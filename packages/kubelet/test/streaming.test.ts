@@ -18,6 +18,7 @@ import { LoopbackNetwork } from '../src/runtime/process/loopback-network.ts';
 import { ProcessRuntime } from '../src/runtime/process/process-runtime.ts';
 import { TerminalResizer } from '../src/runtime/process/terminal-size.ts';
 import { portForwardTunnel, portsAt, servePortForward } from '../src/streaming/port-forward.ts';
+import { parseSize } from '../src/streaming/remote-command.ts';
 import { selfSignedCertificate } from '../src/server/serving-certificate.ts';
 import { spdyDictionary } from '../src/streaming/spdy-headers.ts';
 import { StreamTargets } from '../src/streaming/stream-targets.ts';
@@ -163,11 +164,35 @@ await t.test('exec: streams, environment, working directory and exit code', asyn
   });
   const fine = await open(execPath(['true']), ['v4.channel.k8s.io', 'v3.channel.k8s.io']);
   await fine.closed;
-  t.equal(fine.socket.protocol, 'v4.channel.k8s.io', 'the newest common protocol');
-  t.match(statusOf(fine), { status: 'Success' });
+  t.equal(fine.socket.protocol, 'v4.channel.k8s.io', "the client's first choice");
+  t.equal(fine.text(3), '{"metadata":{},"status":"Success"}');
   const missing = await open(execPath(['no-such-program']));
   await missing.closed;
   t.match(statusOf(missing), { status: 'Failure', message: /"no-such-program": executable file not found in \$PATH/u });
+});
+
+await t.test("exec: the subprotocol and the bytes of the status are upstream's", async (t) => {
+  const path = execPath(['sh', '-c', 'exit 3 >&2']);
+  const failure = 'command terminated with non-zero exit code:';
+  const status = (message: string): string =>
+    `{"metadata":{},"status":"Failure","message":"${failure} ${message} exit code 3","reason":"NonZeroExitCode","details":{"causes":[{"reason":"ExitCode","message":"3"}]}}`;
+  const plain = `${failure} error executing command [sh -c exit 3 >&2], exit code 3`;
+  for (const [offered, expected] of [
+    [['v4.channel.k8s.io'], status(String.raw`error executing command [sh -c exit 3 \u003e\u00262],`)],
+    [['v4.channel.k8s.io', 'v5.channel.k8s.io'], status('command terminated with')],
+    [['v3.channel.k8s.io', 'channel.k8s.io', 'v4.channel.k8s.io'], plain],
+    [[], plain],
+  ] as const) {
+    const client = await open(path, offered);
+    await client.closed;
+    t.equal(client.text(3), expected, offered.join(' '));
+  }
+  t.match(await refusal(path, { ...webSocketHeaders, 'sec-websocket-protocol': 'other' }), { status: 403 });
+});
+
+await t.test('a resize message may have its names in lower case, as that of client-node', async (t) => {
+  for (const message of ['{"Width":90,"Height":30}', '{"width":90,"height":30}'])
+    t.strictSame(parseSize(Buffer.from(message)), { width: 90, height: 30 });
 });
 
 await t.test('exec: protocols before v4, in bytes and in base64', async (t) => {
@@ -176,7 +201,10 @@ await t.test('exec: protocols before v4, in bytes and in base64', async (t) => {
   t.same([fine.text(1), fine.text(2), fine.text(3)], ['said\n', '', ''], 'success sends no status');
   const failed = await open(execPath(['sh', '-c', 'exit 42']), ['channel.k8s.io']);
   await failed.closed;
-  t.equal(failed.text(3), 'command terminated with non-zero exit code: exit status 42');
+  t.equal(
+    failed.text(3),
+    'command terminated with non-zero exit code: error executing command [sh -c exit 42], exit code 42',
+  );
   for (const [protocol, last] of [
     ['base64.channel.k8s.io', []],
     ['v4.base64.channel.k8s.io', ['3']],

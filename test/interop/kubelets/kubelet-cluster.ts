@@ -3,6 +3,7 @@ import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readdir, readlink, rm, writeFile } from 'node:fs/promises';
 import { request, type IncomingMessage } from 'node:http';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -10,6 +11,7 @@ import { promisify } from 'node:util';
 import type { Node } from '@naru/api';
 import { removeTree, unmountTree } from '@naru/node';
 import { eventually, reservePortBase } from '@naru/testkit';
+import { WebSocket } from 'ws';
 import { writeBusyboxImage } from '../../containers/busybox-image.ts';
 import { Machines } from '../../containers/machines.ts';
 import { upstreamProgram } from '../upstream-programs.ts';
@@ -77,7 +79,12 @@ export class KubeletCluster implements AsyncDisposable {
       '--extra-config=apiserver.disable-admission-plugins=PodResizeValidator',
       ...flags,
     );
-    this.#spawn(CONTROL, 'kubectl', [this.#kubeconfigFlag, 'proxy', `--unix-socket=${this.#socket}`]).stderr?.resume();
+    this.#spawn(CONTROL, 'kubectl', [
+      this.#kubeconfigFlag,
+      'proxy',
+      '--disable-filter',
+      `--unix-socket=${this.#socket}`,
+    ]).stderr?.resume();
     const archive = join(this.#directory, 'busybox.tar');
     await writeBusyboxImage(archive, { name: IMAGE, busybox });
     await this.#startRegistry(archive);
@@ -150,6 +157,14 @@ export class KubeletCluster implements AsyncDisposable {
     const answer = await text(response);
     if ((response.statusCode ?? 500) >= 300) throw new Error(`${method} ${path}: ${answer}`);
     return answer;
+  }
+
+  /** Opens a WebSocket as the administrator. */
+  webSocket(path: string, protocols: readonly string[]): WebSocket {
+    return new WebSocket(`ws://localhost${path}`, [...protocols], {
+      origin: 'http://localhost',
+      createConnection: () => connect(this.#socket),
+    });
   }
 
   async get<T>(path: string): Promise<T> {

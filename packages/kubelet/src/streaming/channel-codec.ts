@@ -1,3 +1,14 @@
+/** The subprotocols of exec, attach and port-forward. A client that offers none gets the first. */
+export const channelProtocols: readonly string[] = [
+  '',
+  'channel.k8s.io',
+  'base64.channel.k8s.io',
+  'v4.channel.k8s.io',
+  'v4.base64.channel.k8s.io',
+];
+/** The subprotocol of exec and attach in which a client can close its input. */
+export const CLOSING_PROTOCOL = 'v5.channel.k8s.io';
+
 /** One WebSocket message: the payload for one of the multiplexed channels. */
 interface ChannelMessage {
   readonly channel: number;

@@ -3,12 +3,16 @@ import { messageOf } from '@naru/component';
 import type { WebSocket } from 'ws';
 import { channelCodecOf } from './channel-codec.ts';
 import { drained } from './drained.ts';
-import type { PortForwardTarget } from './port-forward.ts';
+import { forwardingError, type PortForwardTarget } from './port-forward.ts';
 
 /** The WebSocket buffer size above which reading from the pod is paused. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
 /** The maximum number of ports per request. Each port takes two of the 255 channels. */
 const PORTS_MAX = 64;
+
+interface ChannelTarget extends PortForwardTarget {
+  readonly protocol: string;
+}
 
 /** Parses the request's `port` parameters, or returns an error message. */
 export function portsOf(query: URLSearchParams): readonly number[] | string {
@@ -26,7 +30,7 @@ export function portsOf(query: URLSearchParams): readonly number[] | string {
  */
 export function serveChannelPortForward(
   socket: WebSocket,
-  options: PortForwardTarget & { readonly ports: readonly number[] },
+  options: ChannelTarget & { readonly ports: readonly number[] },
 ): void {
   let open = options.ports.length;
   const onClosed = (): void => {
@@ -34,7 +38,7 @@ export function serveChannelPortForward(
   };
   const connections = options.ports.map((port, i) => forward(socket, { ...options, port, channel: 2 * i, onClosed }));
   let received = Promise.resolve();
-  const codec = channelCodecOf(socket.protocol);
+  const codec = channelCodecOf(options.protocol);
   socket.on('message', (data: Buffer) => {
     const { channel, payload } = codec.decode(data);
     const connection = connections[channel / 2];
@@ -55,16 +59,15 @@ export function serveChannelPortForward(
 /** Connects to the pod's port. On failure, sends the error to the client and resolves with undefined. */
 async function forward(
   socket: WebSocket,
-  options: PortForwardTarget & { readonly port: number; readonly channel: number; readonly onClosed: () => void },
+  options: ChannelTarget & { readonly port: number; readonly channel: number; readonly onClosed: () => void },
 ): Promise<Duplex | undefined> {
   const { podName, port, channel, onClosed } = options;
   const head = Buffer.alloc(2);
   head.writeUInt16LE(port);
-  const codec = channelCodecOf(socket.protocol);
+  const codec = channelCodecOf(options.protocol);
   const send = (to: number, bytes: Buffer, sent?: () => void): void =>
     socket.send(codec.encode(to, bytes), () => sent?.());
-  const fail = (error: unknown): void =>
-    send(channel + 1, Buffer.from(`error forwarding port ${port} to pod ${podName}: ${messageOf(error)}`));
+  const fail = (error: unknown): void => send(channel + 1, forwardingError(port, podName, messageOf(error)));
   send(channel, head);
   send(channel + 1, head);
   let connection: Duplex;

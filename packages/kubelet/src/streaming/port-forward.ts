@@ -26,6 +26,12 @@ export function portsAt(address: string): PortForwardTarget['connect'] {
   };
 }
 
+/** The bytes of the error stream. A container runtime's own message is passed on unchanged. */
+export function forwardingError(port: number, podName: string, why: string): Buffer {
+  const start = `error forwarding port ${port} to pod `;
+  return Buffer.from(why.startsWith(start) ? why : `${start}${podName}: ${why}`);
+}
+
 interface PortForwardOptions extends PortForwardTarget {
   readonly send: (bytes: Buffer) => Promise<void> | undefined;
 }
@@ -64,7 +70,7 @@ function forward(data: SpdyStream, error: SpdyStream, options: PortForwardTarget
     error.end();
   };
   const fail = (why: string): void => {
-    void error.write(Buffer.from(`error forwarding port ${port} to pod ${options.podName}: ${why}`));
+    void error.write(forwardingError(port, options.podName, why));
     close();
   };
   const refuse = (why: string): void => {

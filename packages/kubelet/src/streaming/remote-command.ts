@@ -6,17 +6,6 @@ import { channelCodecOf, type ChannelCodec } from './channel-codec.ts';
 import { drained } from './drained.ts';
 import type { ExecProcess, TerminalSize } from '../runtime-service.ts';
 
-/** Subprotocols of exec and attach, in order of preference (k8s.io/apimachinery/pkg/util/remotecommand). */
-export const channelProtocols = [
-  'v5.channel.k8s.io',
-  'v4.channel.k8s.io',
-  'v4.base64.channel.k8s.io',
-  'channel.k8s.io',
-  'base64.channel.k8s.io',
-] as const;
-/** Subprotocols whose error channel carries no Status: only the message on failure, and nothing on success. */
-const withoutStatus: ReadonlySet<string> = new Set(['channel.k8s.io', 'base64.channel.k8s.io']);
-
 /** The first byte of each message is its channel. */
 const channels = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
@@ -51,13 +40,17 @@ export type RemoteCommandInput = Pick<ExecProcess, 'stdin' | 'resize'>;
 export class ChannelConnection implements RemoteCommandConnection {
   readonly #socket: WebSocket;
   readonly #codec: ChannelCodec;
+  /** Before v4, the error channel carries only the message of a failure, and nothing on success. */
+  readonly #hasStatus: boolean;
   readonly #gone = new AbortController();
   #stdin: Writable | undefined;
   #onResize: ((size: TerminalSize) => void) | undefined;
 
-  constructor(socket: WebSocket, stop: AbortSignal) {
+  constructor(options: { readonly socket: WebSocket; readonly protocol: string; readonly stop: AbortSignal }) {
+    const { socket, protocol, stop } = options;
     this.#socket = socket;
-    this.#codec = channelCodecOf(socket.protocol);
+    this.#codec = channelCodecOf(protocol);
+    this.#hasStatus = protocol.startsWith('v');
     const leave = (): void => {
       this.#gone.abort();
       socket.terminate();
@@ -98,11 +91,7 @@ export class ChannelConnection implements RemoteCommandConnection {
     if (this.signal.aborted) return;
     // Resume reading, so that the client's close frame is received.
     this.#socket.resume();
-    const text = withoutStatus.has(this.#socket.protocol)
-      ? status.status === 'Success'
-        ? ''
-        : (status.message ?? '')
-      : JSON.stringify(status);
+    const text = this.#hasStatus ? encodeStatus(status) : (status.message ?? '');
     if (text !== '') this.#socket.send(this.#codec.encode(channels.error, Buffer.from(text)));
     this.#socket.close(1000);
   }
@@ -140,26 +129,31 @@ export class ChannelConnection implements RemoteCommandConnection {
   }
 }
 
-/** Parses a resize message; undefined if it is invalid. */
+/** Parses a resize message; undefined if it is invalid. Go ignores the case of its names, and clients differ in it. */
 export function parseSize(payload: Buffer): TerminalSize | undefined {
   try {
-    const { Width, Height } = JSON.parse(payload.toString()) as { Width?: unknown; Height?: unknown };
+    const { width, height } = JSON.parse(payload.toString().toLowerCase()) as { width?: unknown; height?: unknown };
     const isSize = (value: unknown): value is number => Number.isInteger(value) && Number(value) > 0;
-    return isSize(Width) && isSize(Height) ? { width: Width, height: Height } : undefined;
+    return isSize(width) && isSize(height) ? { width, height } : undefined;
   } catch {
     return undefined;
   }
 }
 
-/** The Status that reports a program's exit code on the error channel. */
-export function exitStatus(exitCode: number): Status {
-  if (exitCode === 0) return { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success' };
+/** The bytes of the error channel. Some clients match them as text, so they have upstream's fields and escapes. */
+export function encodeStatus({ status, message, reason, details, code }: Status): string {
+  const json = JSON.stringify({ metadata: {}, status, message, reason, details, code });
+  return json.replaceAll(/[<>&]/gu, (each) => `\\u00${each.charCodeAt(0).toString(16)}`);
+}
+
+export const successStatus: Status = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success' };
+
+/** The Status that reports an exit code other than 0. */
+export function exitStatus(exitCode: number, description: string): Status {
   return {
-    kind: 'Status',
-    apiVersion: 'v1',
-    metadata: {},
+    ...successStatus,
     status: 'Failure',
-    message: `command terminated with non-zero exit code: exit status ${exitCode}`,
+    message: `command terminated with non-zero exit code: ${description}`,
     reason: 'NonZeroExitCode',
     details: { causes: [{ reason: 'ExitCode', message: String(exitCode) }] },
   };

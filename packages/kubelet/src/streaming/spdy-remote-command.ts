@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream';
 import type { Status } from '@naru/api';
 import { drained } from './drained.ts';
 import {
+  encodeStatus,
   parseSize,
   type RemoteCommandConnection,
   type RemoteCommandInput,
@@ -119,7 +120,7 @@ export class SpdyConnection implements RemoteCommandConnection {
     if (this.signal.aborted) return;
     const error = this.#streams.get('error');
     // In v4 an empty error stream also means success, but upstream sends the Status anyway.
-    void error?.write(Buffer.from(JSON.stringify(status)));
+    void error?.write(Buffer.from(encodeStatus(status)));
     for (const stream of this.#streams.values()) {
       stream.end();
       // Unread input would keep the socket paused, and hide the client's close.

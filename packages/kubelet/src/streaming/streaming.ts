@@ -3,10 +3,12 @@ import { Readable, type Duplex } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { Socket } from 'node:net';
 import { onUpgrade, upgradeResponse } from '@naru/component';
+import { acceptWebSocket, handshakeProblem, isWebSocketRequest, offeredProtocols } from '@naru/component/web-socket';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { WebSocketServer, type WebSocket } from 'ws';
+import type { WebSocket } from 'ws';
+import { channelProtocols, CLOSING_PROTOCOL } from './channel-codec.ts';
 import { portsOf, serveChannelPortForward } from './channel-port-forward.ts';
-import { ChannelConnection, channelProtocols, exitStatus, failureStatus } from './remote-command.ts';
+import { ChannelConnection, exitStatus, failureStatus, successStatus } from './remote-command.ts';
 import type { RemoteCommandConnection, RemoteCommandStreams } from './remote-command.ts';
 import {
   portForwardProtocol,
@@ -20,8 +22,6 @@ import { StreamRefusal, type StreamTargets } from './stream-targets.ts';
 
 /** The maximum number of concurrent streaming connections; more are refused. */
 const STREAMS_MAX = 256;
-/** The size limit of a client's WebSocket message. kubectl's are 32 KiB. */
-const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
 /** The WebSocket buffer size above which reading from the pod is paused. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
 /** The TCP keep-alive delay, for detecting dead peers. */
@@ -52,22 +52,11 @@ export function serveStreams(app: FastifyInstance, options: StreamingOptions): v
 
 class Streaming {
   readonly #options: StreamingOptions;
-  readonly #webSockets: WebSocketServer;
   readonly #upgrades = new WeakMap<IncomingMessage, Upgrade>();
-  readonly #tunnels = new WeakSet<IncomingMessage>();
   #open = 0;
 
   constructor(options: StreamingOptions) {
     this.#options = options;
-    this.#webSockets = new WebSocketServer({
-      noServer: true,
-      maxPayload: MESSAGE_BYTES_MAX,
-      perMessageDeflate: false,
-      handleProtocols: (offered) => channelProtocols.find((each) => offered.has(each)) ?? false,
-    });
-    this.#webSockets.on('headers', (lines, raw) => {
-      if (this.#tunnels.has(raw)) lines.push(`Sec-WebSocket-Protocol: ${portForwardTunnel}`);
-    });
   }
 
   addTo(app: FastifyInstance): void {
@@ -126,7 +115,11 @@ class Streaming {
       };
       // All output precedes the status, even that of a failure.
       await Promise.all([send('stdout'), send('stderr'), process.exited.catch(() => undefined)]);
-      connection.finish(exitStatus(await process.exited));
+      const code = await process.exited;
+      // The words of containerd, or those of kube-apiserver when it translates a session with the newest subprotocol.
+      const isTranslated = offeredProtocols(request.raw).includes(CLOSING_PROTOCOL);
+      const what = isTranslated ? 'command terminated with' : `error executing command [${command.join(' ')}],`;
+      connection.finish(code === 0 ? successStatus : exitStatus(code, `${what} exit code ${code}`));
     } catch (error) {
       connection.finish(failureStatus('error executing command in container', error));
     }
@@ -151,7 +144,7 @@ class Streaming {
       const sent = [send('stdout'), send('stderr')];
       await Promise.allSettled(sent);
       await Promise.all(sent);
-      connection.finish(exitStatus(0));
+      connection.finish(successStatus);
     } catch (error) {
       connection.finish(failureStatus('error attaching to container', error));
     }
@@ -161,29 +154,22 @@ class Streaming {
     const { namespace, pod } = request.params;
     const connect = await this.#options.targets(request.raw).ports(namespace, pod);
     const { raw } = request;
-    const { 'sec-websocket-protocol': offered = '', ...headers } = raw.headers;
-    if (offered.split(',').some((each) => each.trim() === portForwardTunnel)) {
-      // The slash in this subprotocol's name violates RFC 6455, so the header is hidden from the ws library.
-      this.#tunnels.add(raw);
-      raw.headers = headers;
-    }
     const target = { connect, podName: `${namespace}/${pod}` };
     if (isSpdy(raw)) {
       const { socket, head } = this.#upgradeToSpdy(request, reply, portForwardProtocol);
       openSpdySession(socket, { head, stop: this.#options.stop, onStream: startForwarding(target) });
       return;
     }
-    const isTunnel = this.#tunnels.has(raw);
+    const isTunnel = offeredProtocols(raw).includes(portForwardTunnel);
     const ports = isTunnel ? [] : portsOf(queryOf(request));
     if (typeof ports === 'string') throw new StreamRefusal(400, ports);
-    const socket = await this.#upgrade(request, reply);
+    const { socket, protocol } = this.#upgrade(request, reply, portForwardTunnel);
     const { stop } = this.#options;
     const leave = (): void => socket.terminate();
     stop.addEventListener('abort', leave, { once: true });
-    socket.on('error', leave);
     socket.once('close', () => stop.removeEventListener('abort', leave));
     if (isTunnel) tunnel(socket, target);
-    else serveChannelPortForward(socket, { ...target, ports });
+    else serveChannelPortForward(socket, { ...target, ports, protocol });
   }
 
   async #channels(
@@ -192,21 +178,38 @@ class Streaming {
     streams: RemoteCommandStreams,
   ): Promise<RemoteCommandConnection> {
     const { stop } = this.#options;
-    if (!isSpdy(request.raw)) return new ChannelConnection(await this.#upgrade(request, reply), stop);
+    if (!isSpdy(request.raw))
+      return new ChannelConnection({ ...this.#upgrade(request, reply, CLOSING_PROTOCOL), stop });
     const { socket, head } = this.#upgradeToSpdy(request, reply, spdyCommandProtocol);
     return await SpdyConnection.accept(socket, streams, { head, stop });
   }
 
-  /** Upgrades the request to a WebSocket. Rejects with a StreamRefusal. */
-  async #upgrade(request: FastifyRequest, reply: FastifyReply): Promise<WebSocket> {
+  /**
+   * Upgrades the request to a WebSocket, with the `preferred` subprotocol or else the client's first choice.
+   * @throws StreamRefusal
+   */
+  #upgrade(
+    request: FastifyRequest,
+    reply: FastifyReply,
+    preferred: string,
+  ): { readonly socket: WebSocket; readonly protocol: string } {
     const { raw } = request;
     if (raw.headers.upgrade === undefined) throw new StreamRefusal(400, 'Upgrade request required');
-    if (raw.method !== 'GET' || raw.headers.upgrade?.toLowerCase() !== 'websocket')
-      throw new StreamRefusal(400, `unable to upgrade connection: unsupported protocol ${raw.headers.upgrade ?? ''}`);
+    if (!isWebSocketRequest(raw))
+      throw new StreamRefusal(400, `unable to upgrade connection: unsupported protocol ${raw.headers.upgrade}`);
+    const problem = handshakeProblem(raw);
+    if (problem !== undefined) throw new StreamRefusal(400, problem);
+    const offered = offeredProtocols(raw);
+    const protocol = offered.includes(preferred)
+      ? preferred
+      : (offered.length === 0 ? [''] : offered).find((each) => channelProtocols.includes(each));
+    if (protocol === undefined)
+      throw new StreamRefusal(403, `requested protocol(s) are not supported: [${offered.join(' ')}]`);
     const { socket, head } = this.#takeSocket(request, reply);
-    return await new Promise<WebSocket>((resolve) => {
-      this.#webSockets.handleUpgrade(raw, socket, head, resolve);
-    });
+    if (head.length > 0) socket.unshift(head);
+    const accepted = acceptWebSocket(raw, socket, protocol);
+    if (accepted === undefined) throw new StreamRefusal(400, 'the client has disconnected');
+    return { socket: accepted, protocol };
   }
 
   /** Upgrades the request to SPDY/3.1. @throws StreamRefusal */
