@@ -102,7 +102,7 @@ await t.test('audit policies are parsed and validated as upstream', (t) => {
     subresource: '',
     rest: '',
   };
-  const info = { ...none, isResourceRequest: true, verb: 'list', resource: 'secrets' };
+  const info = { ...none, isResourceRequest: true, isInNamespace: false, verb: 'list', resource: 'secrets' };
   const decide = (text: string): unknown => parseAuditPolicy(policy(text)).decide(info, { name: 'joe', groups: [] });
   t.match(decide('omitManagedFields: no\nomitStages:\nrules: [{level: Metadata, omitStages: , users: }]'), {
     level: 'Metadata',

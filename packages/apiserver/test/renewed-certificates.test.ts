@@ -82,6 +82,7 @@ await t.test("requests to kubelets use the renewed client certificate, and upstr
   const upgrade = { connection: 'Upgrade', upgrade: 'websocket' };
   t.equal(await ask('/log?follow=False'), 'first /containerLogs/ns/p/c?follow=False');
   t.equal(await ask('/exec?tty=False&stdin=0&command=id', upgrade), 'first /exec/ns/p/c?output=1&error=1&command=id');
+  t.equal(await ask('/exec?stdout=true&command=id', upgrade), 'first /exec/ns/p/c?output=1&command=id');
   tls.use({ ca: authority.cert, ...(await issue('second')) });
   t.equal(await ask('/log'), 'second /containerLogs/ns/p/c?');
   t.match(await ask('/exec?tty=True', upgrade), /^second \/exec\/ns\/p\/c\?.*tty=1/u);

@@ -274,7 +274,7 @@ await t.test('a single server serves discovery, reviews and special resources', 
     const pods = '/api/v1/namespaces/default/pods';
     const spec = { containers: [{ name: 'c', image: 'i' }] };
     await api.request('POST', pods, { body: { metadata: { name: 'idle' }, spec } });
-    t.match(await api.request('GET', `${pods}/idle/log`), { status: 200, text: '' });
+    t.match(await api.request('GET', `${pods}/idle/log`), { status: 204, text: '' });
     t.match(await api.request('GET', `${pods}/idle/log?container=x`), {
       status: 400,
       body: { message: 'container x is not valid for pod idle' },

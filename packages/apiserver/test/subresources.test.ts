@@ -267,12 +267,15 @@ await t.test('the proxy subresource of pods and Services forwards any method, re
     '/api/v1/namespaces/default/services/web:http/proxy',
     '/api/v1/namespaces/default/services/http:web:80/proxy',
   ]) {
-    const answer = await api.request('PUT', `${base}/a%2Fb/?watch=true&q=1`, { raw: 'hello', type: 'text/plain' });
-    t.match(answer.body, { method: 'PUT', url: '/a%2Fb/?watch=true&q=1', body: 'hello' }, base);
+    const answer = await api.request('PUT', `${base}/a%2Fb//c%3F/?watch=true&q=%2F`, {
+      raw: 'hello',
+      type: 'text/plain',
+    });
+    t.match(answer.body, { method: 'PUT', url: '/a/b/c%3F/?watch=true&q=%2F', body: 'hello' }, base);
     t.equal(answer.headers.get('x-backend'), 'yes');
     const { headers } = answer.body as unknown as { headers: Record<string, string> };
     t.notOk('authorization' in headers, "the caller's credentials are not forwarded");
-    t.equal(headers['x-forwarded-uri'], `${base}/a%2Fb/`);
+    t.equal(headers['x-forwarded-uri'], `${base}/a/b/c%3F/`);
     t.match((await api.request('OPTIONS', `${base}/a`)).body, { method: 'OPTIONS', url: '/a' });
   }
   const base = '/api/v1/namespaces/default/services/web/proxy';

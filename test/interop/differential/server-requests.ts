@@ -59,12 +59,42 @@ const wrongPaths: readonly CorpusRequest[] = [
   }),
 ];
 
+/** Generated clients put empty values into the path, and escape the slashes in others. */
+const emptySegments: readonly CorpusRequest[] = [
+  'GET /api/v1/namespaces//limitranges?labelSelector=none',
+  'GET /apis/apps/v1/namespaces//deployments?labelSelector=none',
+  'DELETE /api/v1/namespaces//services',
+  'GET /api/v1/namespaces//configmaps/x',
+  'DELETE /api/v1/namespaces//configmaps/x',
+  'GET /api/v1/namespaces//pods/x/status',
+  'GET /api/v1/namespaces//nodes',
+  'GET /api/v1/namespaces//status',
+  'GET /api/v1/namespaces/default/pods//status',
+  'GET /api/v1/namespaces/default/pods/x/status/more',
+  'GET /api/v1/namespaces/default//pods',
+  'GET /api/v1/namespaces/default/namespaces/default',
+  'GET /api/v1/namespaces/default/nodes/x/status',
+  'GET /api/v1/namespaces/default%2Fconfigmaps?labelSelector=none',
+  'GET /api/v1/namespaces/default?export=true',
+  'GET /api/v1/watch/namespaces/default/pods/x/status',
+  'GET /api/v1//namespaces',
+  'GET /api//v1/namespaces',
+  'GET /apis//v1/namespaces',
+  'GET /apis//apps',
+  'GET //api/v1/namespaces',
+].map((line) => {
+  const [method, path = ''] = line.split(' ');
+  return get(line, path, { method: method as CorpusRequest['method'] });
+});
+
 const body = (name: string, text: unknown, more: Partial<CorpusRequest> = {}): CorpusRequest =>
   get(name, `${configMaps}?dryRun=All`, { method: 'POST', body: text, ...more });
 const bodies: readonly CorpusRequest[] = [
   body('a body of YAML', 'metadata:\n  name: yam\ndata:\n  a: "1"\n', { type: 'application/yaml' }),
   body('YAML with a tab', 'metadata:\n\tname: y\n', { type: 'application/yaml' }),
   body('an empty body', ''),
+  body('an empty content type', { metadata: { name: 'x' } }, { type: '' }),
+  body('a malformed content type', { metadata: { name: 'x' } }, { type: 'application/json; x' }),
   body('null', 'null'),
   body('a string', '"x"'),
   body('JSON that goes on', '{"metadata":{"name":"x"}} {}'),
@@ -267,6 +297,7 @@ const patches: readonly CorpusRequest[] = [
 export const serverRequests: readonly CorpusRequest[] = [
   ...discovery,
   ...wrongPaths,
+  ...emptySegments,
   ...bodies,
   ...paging,
   ...watches,

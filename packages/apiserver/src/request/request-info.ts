@@ -12,6 +12,8 @@ export interface RequestInfo extends SelectorRequirements {
   readonly group: string;
   readonly version: string;
   readonly namespace: string;
+  /** Whether `namespaces/NAME/` precedes the resource in the path. NAME may be empty. */
+  readonly isInNamespace: boolean;
   readonly resource: string;
   readonly name: string;
   readonly subresource: string;
@@ -35,25 +37,25 @@ const verbByMethod: Readonly<Record<string, string>> = {
 /** `query` is needed for `watch` and for selectors. @throws URIError for bad escapes. */
 export function requestInfoOf(method: string, rawPath: string, query: URLSearchParams): RequestInfo {
   const path = rawPath.includes('%') ? decodeURIComponent(rawPath) : rawPath;
-  const segments = rawPath.split('/');
-  // Segments are decoded one by one, so that an encoded slash stays in its segment.
-  const parts = (rawPath.includes('%') ? segments.map(decodeURIComponent) : segments).filter((each) => each !== '');
+  // Empty segments count: in `namespaces//services`, `services` is a resource and not the name of a Namespace.
+  const parts = trimSlashes(path).split('/');
   const isCore = parts[0] === 'api';
   const prefixLength = isCore ? 2 : 3;
-  if ((!isCore && parts[0] !== 'apis') || parts.length <= prefixLength) {
+  if ((!isCore && parts[0] !== 'apis') || parts.length <= prefixLength || parts[1] === '') {
     const none = { group: '', version: '', namespace: '', resource: '', name: '', subresource: '', rest: '' };
-    return { isResourceRequest: false, path, verb: method.toLowerCase(), ...none };
+    return { isResourceRequest: false, path, verb: method.toLowerCase(), isInNamespace: false, ...none };
   }
   const group = isCore ? '' : (parts[1] ?? '');
   const version = parts[prefixLength - 1] ?? '';
   let where = parts.slice(prefixLength);
-  let namespace = '';
+  let [namespace, isInNamespace] = ['', false];
   // The legacy watch path, `/api/v1/watch/…`.
   const isWatchPath = where[0] === 'watch' && where.length > 1 && method === 'GET';
   if (isWatchPath) where = where.slice(1);
   if (where[0] === 'namespaces' && where.length > 1) {
     namespace = where[1] ?? '';
-    if (where.length > 2 && !namespaceSubresources.has(where[2] ?? '')) where = where.slice(2);
+    isInNamespace = where.length > 2 && !namespaceSubresources.has(where[2] ?? '');
+    if (isInNamespace) where = where.slice(2);
   }
   const [resource = '', name = '', subresource = '', ...rest] = where;
   const verb = isWatchPath ? 'watch' : resourceVerb(method, name, query);
@@ -66,13 +68,18 @@ export function requestInfoOf(method: string, rawPath: string, query: URLSearchP
     group,
     version,
     namespace,
+    isInNamespace,
     resource,
-    name: name === '' && verb !== 'deletecollection' ? selectedName(selectors) : name,
+    name: name === '' && subresource === '' && verb !== 'deletecollection' ? selectedName(selectors) : name,
     subresource,
     rest: rest.join('/'),
     // A spread at the start of a literal would make V8 add each further field separately.
     ...selectors,
   };
+}
+
+export function trimSlashes(path: string): string {
+  return path.replace(/^\/+/u, '').replace(/(?<!\/)\/+$/u, '');
 }
 
 function resourceVerb(method: string, name: string, query: URLSearchParams): string {
@@ -92,8 +99,14 @@ function selectedName({ fieldSelector = [] }: SelectorRequirements): string {
 
 const noQuery = new URLSearchParams();
 
+/** Removes the scheme and host, which a client sends if it expects a proxy (RFC 9112, 3.2.2). */
+export function originForm(url: string): string {
+  return url.startsWith('/') ? url : url.replace(/^https?:\/\/[^/?]*\/?/u, '/');
+}
+
 /** Splits a request's URL into its path and query. */
-export function splitUrl(url: string): { readonly path: string; readonly query: URLSearchParams } {
+export function splitUrl(target: string): { readonly path: string; readonly query: URLSearchParams } {
+  const url = originForm(target);
   const mark = url.indexOf('?');
   return mark === -1
     ? { path: url, query: noQuery }

@@ -28,7 +28,8 @@ function isPretty(request: ApiRequest): boolean {
   const pretty = request.query.get('pretty') ?? '';
   // Upstream parses `pretty` more strictly than other boolean parameters.
   if (pretty !== '') return /^(?:1|t|T|true|True|TRUE)$/u.test(pretty);
-  return prettyAgents.test(request.raw.headers['user-agent'] ?? '');
+  const { accept = '', 'user-agent': userAgent = '' } = request.raw.headers;
+  return prettyAgents.test(userAgent) || accept.includes('pretty=1');
 }
 
 export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void {

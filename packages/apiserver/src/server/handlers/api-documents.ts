@@ -29,6 +29,7 @@ import {
 import { bytesSteps } from './list-response.ts';
 import { acceptClauses } from '../negotiation/negotiation.ts';
 import { encodeOpenApi, v2Json, v2Protobuf, v3Json, type EncodedDocument } from './openapi-encoding.ts';
+import { trimSlashes } from '../../request/request-info.ts';
 
 const aggregatedMediaType = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
 const openApiV2Protobuf = 'application/com.github.proto-openapi.spec.v2.v1.0+protobuf';
@@ -73,8 +74,8 @@ export class ApiDocuments {
   /** The discovery document at `/api`, `/apis`, `/apis/G`, `/api/V` or `/apis/G/V`; undefined: there is none. */
   discovery(path: string, serverAddress: string): object | undefined {
     const resources = this.#all();
-    const [root, first, second, ...more] = path.split('/').filter((each) => each !== '');
-    if (more.length > 0) return undefined;
+    const [root, first, second, ...more] = trimSlashes(path).split('/');
+    if (more.length > 0 || first === '') return undefined;
     if (root === 'api') {
       if (first === undefined) return apiVersionsDocument(resources, serverAddress);
       return second === undefined ? apiResourceListDocument(resources, { group: '', version: first }) : undefined;

@@ -12,6 +12,7 @@ import type { Registry } from 'prom-client';
 import type { ApiDocuments } from './api-documents.ts';
 import type { ApiRequest, ApiResponse, PathRequest } from '../api-request.ts';
 import { plainText, writeNotFound } from '../api-responder.ts';
+import { trimSlashes } from '../../request/request-info.ts';
 import { noSuchResource, verbNotAllowed } from './request-checks.ts';
 
 const ISSUER_PATH = '/.well-known/openid-configuration';
@@ -49,7 +50,8 @@ export class NonResourceHandler {
     const value = documents.discovery(info.path, address());
     if (value === undefined) {
       const [, root = '', group = ''] = info.path.split('/');
-      const isKnown = root === 'api' || documents.discovery(`/apis/${group}`, address()) !== undefined;
+      const isKnown =
+        root === 'api' || (group !== '' && documents.discovery(`/apis/${group}`, address()) !== undefined);
       if (isKnown) throw noSuchResource();
       writeNotFound(response);
       return { type: 'streamed' };
@@ -67,6 +69,7 @@ export class NonResourceHandler {
     const [, root = '', ...rest] = path.split('/');
     switch (root) {
       case '':
+        if (path !== '/') return false;
         response.setHeader('content-type', 'application/json');
         response.end(JSON.stringify({ paths: this.#paths() }, undefined, 2));
         return true;
@@ -82,7 +85,7 @@ export class NonResourceHandler {
       }
       case '.well-known':
       case 'openid':
-        return this.#serveIssuer(path, response);
+        return this.#serveIssuer(`/${trimSlashes(path)}`, response);
       case 'openapi':
         return await this.#serveOpenApi(request);
       case 'debug': {
@@ -98,7 +101,7 @@ export class NonResourceHandler {
       }
       case 'version':
         response.setHeader('content-type', 'application/json');
-        response.end(JSON.stringify(buildInfo()));
+        response.end(JSON.stringify(buildInfo(), undefined, 2));
         return true;
       default:
         return false;

@@ -1,6 +1,7 @@
 /** Errors and checks that the resource and subresource handlers share. */
-import { newStatusError, type Resource, type UnstructuredObject } from '@naru/api';
+import { newBadRequest, newStatusError, type Resource, type UnstructuredObject } from '@naru/api';
 import type { BodyKind } from '../../registry/object-decoder.ts';
+import type { RequestInfo } from '../../request/request-info.ts';
 
 /** The 404 for a path that matches no resource. */
 export function noSuchResource(): Error {
@@ -10,6 +11,26 @@ export function noSuchResource(): Error {
 /** The 405 for a verb that a resource does not support. */
 export function verbNotAllowed(): Error {
   return newStatusError('MethodNotAllowed', 'the server does not allow this method on the requested resource', {});
+}
+
+/**
+ * Checks that upstream has a route of this form for the resource. A cluster-scoped one has none below a namespace, where that
+ * namespace's RoleBindings would authorize the request.
+ * @throws StatusError NotFound, MethodNotAllowed or BadRequest.
+ */
+export function checkPath(info: RequestInfo, resource: Resource): void {
+  const { namespace, name, subresource, verb } = info;
+  const isBuiltIn = resource.schema === undefined;
+  // For custom resources, `namespaces//` is the same as no namespace.
+  const isInNamespace = isBuiltIn ? info.isInNamespace : namespace !== '';
+  if ((isInNamespace && !resource.namespaced) || (info.rest !== '' && subresource !== 'proxy')) throw noSuchResource();
+  if (isBuiltIn && subresource !== '') {
+    if (verb === 'watch' || !resource.subresources.some((each) => each.name === subresource)) throw noSuchResource();
+    if (name === '') throw newBadRequest('name must be provided');
+  }
+  if (!resource.namespaced || namespace !== '' || verb === 'list' || verb === 'watch') return;
+  if (isInNamespace) throw newBadRequest('Namespace parameter required.');
+  throw name === '' ? verbNotAllowed() : noSuchResource();
 }
 
 /** Clears the namespace for cluster-scoped resources. The path of a Namespace object yields its own name as the namespace. */

@@ -1,9 +1,11 @@
 /** Dispatches resource requests to their registry by verb. */
 import {
   apiVersionOf,
+  booleanParameter,
   cloneJson,
   isAlreadyExists,
   isNotFound,
+  newBadRequest,
   newConflict,
   statusReasons,
   type DeleteOptions,
@@ -48,7 +50,7 @@ import { decodeObjectBody, protobufType } from '../negotiation/object-body.ts';
 import { protobufEncoder, protobufListBody, type ProtobufItems } from './protobuf-response.ts';
 import { isApply, newApplyPatch, newPatch } from './patch.ts';
 import { readComputed } from './computed-reads.ts';
-import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
+import { checkName, checkPath, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
 import { readObject, type ServedResource, type ServedResources, type StoredResource } from './served-resource.ts';
 import type { SubresourceHandler } from './subresource-handler.ts';
 import { metadataEncoder, tableEncoder, tableOptionsOf } from '../negotiation/table.ts';
@@ -105,11 +107,9 @@ export class ResourceHandler {
       request.warnings.add(deprecation);
       if (resource.schema === undefined) request.audit?.annotate('k8s.io/deprecated', 'true');
     }
+    checkPath(info, resource);
     if (isServed) auditRequestBody(request, served);
     if (info.subresource !== '') return await this.#options.subresources.handle(request, served);
-    if (resource.namespaced && info.namespace === '' && info.verb !== 'list' && info.verb !== 'watch')
-      throw info.name === '' ? verbNotAllowed() : noSuchResource();
-    if (!resource.namespaced && info.namespace !== '' && resource.resource !== 'namespaces') throw noSuchResource();
     if (!(resource.verbs as readonly string[]).includes(info.verb)) throw verbNotAllowed();
     // POST is for collections, PUT and PATCH are for objects.
     const wantsName = info.verb === 'update' || info.verb === 'patch';
@@ -183,6 +183,8 @@ export class ResourceHandler {
     const { info, query } = request;
     const { registry, view } = served;
     const { namespace } = inScope(info, registry.resource);
+    if (booleanParameter(query, 'export') === true)
+      throw newBadRequest('the export parameter, deprecated since v1.14, is no longer supported');
     await this.#options.reads.waitFor(parseResourceVersion(query.get('resourceVersion') ?? ''));
     const { bytes } = await readObject(served, namespace, info.name);
     return { type: 'object', code: 200, bytes, registry, view: view ?? served.readView };

@@ -79,7 +79,7 @@ export class SubresourceHandler {
       if (definition === undefined) throw newNotFound(served.resource, info.name);
       if (!definition.verbs.includes(info.verb)) throw newMethodNotSupported(served.resource, info.verb);
     }
-    if (definition === undefined || (served.resource.namespaced && info.namespace === '')) throw noSuchResource();
+    if (definition === undefined) throw noSuchResource();
     // A proxy forwards OPTIONS too, which has no verb in discovery.
     const isProxied = info.subresource === 'proxy' && info.verb === 'options';
     if (!isProxied && !definition.verbs.includes(info.verb)) throw verbNotAllowed();

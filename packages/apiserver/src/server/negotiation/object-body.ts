@@ -18,7 +18,9 @@ const jsonTypes: ReadonlySet<string> = new Set(['application/json', '*/*', '']);
 
 export const protobufType = 'application/vnd.kubernetes.protobuf';
 
-export function unsupportedMediaType(accepted: readonly string[]): Error {
+export function unsupportedMediaType(
+  accepted: readonly string[] = ['application/json', 'application/yaml', protobufType],
+): Error {
   return newStatusError(
     'UnsupportedMediaType',
     `the body of the request was in an unknown format - accepted media types include: ${accepted.join(', ')}`,
@@ -52,7 +54,7 @@ export function parseBody({ bytes: body, mediaType: type, yaml }: RequestBody, k
       return { value: parsed, strictErrors: () => duplicatesOf(body, parsed) };
     }
     if (type === protobufType) return { value: protobufCodec.decode(body), strictErrors: noErrors };
-    throw unsupportedMediaType(['application/json', 'application/yaml', protobufType]);
+    throw unsupportedMediaType();
   });
   // Go decodes null into any struct, and leaves its fields unset.
   if (value === null) return { value: {}, strictErrors };

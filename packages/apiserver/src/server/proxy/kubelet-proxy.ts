@@ -11,14 +11,15 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import { http, type DynamicTls, type RenewedConnections } from '@naru/component';
+import type { DynamicTls, RenewedConnections } from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
+import { isWebSocketRequest } from '@naru/component/web-socket';
 import type { Agent, Dispatcher } from 'undici';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import { originOf } from '../../webhook/service-resolver.ts';
 import { kubeletPortOf, nodeAddressOf } from './proxy-target.ts';
 import { kubeletConnections, ResourceProxy, type ResourceProxyOptions } from './resource-proxy.ts';
-import { isUpgrade, UpgradeTunnels } from './upgrade-tunnels.ts';
+import { UpgradeTunnels } from './upgrade-tunnels.ts';
 
 /** Subresources of pods that are streams. */
 export const streamSubresources = ['attach', 'exec', 'portforward'] as const;
@@ -37,6 +38,9 @@ interface KubeletProxyOptions extends Pick<ResourceProxyOptions, 'isIdentityHead
 
 /** Query parameters of pods/log that are forwarded to the kubelet. */
 const logParameters = ['follow', 'previous', 'sinceSeconds', 'sinceTime', 'timestamps', 'tailLines', 'limitBytes'];
+
+/** The kubelet's names for the parameters of exec and attach. */
+const streamParameters = { stdin: 'input', stdout: 'output', stderr: 'error', tty: 'tty' };
 
 export class KubeletProxy implements AsyncDisposable {
   readonly #options: KubeletProxyOptions;
@@ -58,9 +62,7 @@ export class KubeletProxy implements AsyncDisposable {
     const container = containerOf(pod, query.get('container') ?? '');
     const node = pod.spec?.nodeName ?? '';
     if (node === '') {
-      // Upstream answers with an empty log while a pod has no node.
-      response.setHeader('content-type', 'text/plain');
-      response.end();
+      response.writeHead(204).end();
       return;
     }
     const parameters = new URLSearchParams();
@@ -74,7 +76,7 @@ export class KubeletProxy implements AsyncDisposable {
     const answer = await this.#request(node, path, response);
     if (answer.statusCode !== 200) throw refusalOf(answer.statusCode, await answer.body.text());
     const raw = response.req;
-    if (raw instanceof http.IncomingMessage && raw.headers.upgrade?.toLowerCase() === 'websocket' && isUpgrade(raw)) {
+    if (isWebSocketRequest(raw)) {
       await this.#tunnels.send(answer.body, raw, response);
       return;
     }
@@ -164,10 +166,11 @@ function streamPath(
   }
   const container = containerOf(pod, query.get('container') ?? '');
   const parameters = new URLSearchParams();
-  if (booleanParameter(query, 'stdin') === true) parameters.set('input', '1');
-  if (booleanParameter(query, 'stdout') !== false) parameters.set('output', '1');
-  if (booleanParameter(query, 'stderr') !== false) parameters.set('error', '1');
-  if (booleanParameter(query, 'tty') === true) parameters.set('tty', '1');
+  for (const [parameter, forKubelet] of Object.entries(streamParameters))
+    if (booleanParameter(query, parameter) === true) parameters.set(forKubelet, '1');
+  // Upstream refuses a request that selects no stream. Programs written for naru 0.4 expect the output.
+  if (!['input', 'output', 'error'].some((each) => parameters.has(each)))
+    for (const each of ['stdout', 'stderr'] as const) if (!query.has(each)) parameters.set(streamParameters[each], '1');
   if (subresource === 'exec') for (const word of query.getAll('command')) parameters.append('command', word);
   return `${subresource}/${namespace}/${name}/${container}?${parameters.toString()}`;
 }

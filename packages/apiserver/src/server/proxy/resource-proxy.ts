@@ -1,11 +1,14 @@
 /** The reverse proxy for `pods/proxy`, `services/proxy` and `nodes/proxy` (k8s.io/apimachinery/pkg/util/proxy). */
+import { posix } from 'node:path';
 import { Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createGzip } from 'node:zlib';
 import { newStatusError } from '@naru/api';
 import { formatHostPort, RenewedConnections, type DynamicTls } from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
-import { Agent, type Dispatcher } from 'undici';
+import { lenientAgent } from '@naru/component/lenient-agent';
+import { Agent, buildConnector, type Dispatcher } from 'undici';
+import type { RequestInfo } from '../../request/request-info.ts';
 import type { ApiRequest } from '../api-request.ts';
 import {
   forwardedResponseHeaders,
@@ -26,8 +29,19 @@ export interface ResourceProxyOptions extends ProxyTargetsOptions, Pick<ForwardO
   readonly tunnels: UpgradeTunnels;
 }
 
-const proxiedPath =
-  /^(?<prefix>\/api\/v1\/(?:namespaces\/[^/]+\/)?(?:pods|services|nodes)\/[^/]+\/proxy)(?<rest>\/[^?]*)?(?<query>\?.*)?$/u;
+/** Escapes a decoded path as Go's net/url does. */
+const escapePath = (path: string): string =>
+  encodeURI(path).replaceAll(/[!'()*?#]/gu, (each) => `%${each.charCodeAt(0).toString(16).toUpperCase()}`);
+
+/**
+ * Splits a request's path into the proxy's own part and the backend's. As upstream, the latter is decoded and cleaned: generated
+ * clients send the path `a/b` as `a%2Fb`.
+ */
+function splitPath({ path, isInNamespace, namespace, resource, name, rest }: RequestInfo): readonly [string, string] {
+  const prefix = `/api/v1/${isInNamespace ? `namespaces/${namespace}/` : ''}${resource}/${name}/proxy`;
+  const slash = path.endsWith('/') ? '/' : '';
+  return [escapePath(prefix), escapePath(rest === '' ? slash : posix.join('/', rest, slash))];
+}
 
 /** Proxied requests are long-running, so undici's timeouts are disabled. */
 const noTimeouts = { headersTimeout: 0, bodyTimeout: 0 };
@@ -64,18 +78,23 @@ export class ResourceProxy implements AsyncDisposable {
   readonly #kubelets: RenewedConnections<Agent>;
   /** The pool for all other backends. Their certificates are not verified, as upstream. */
   readonly #others: Agent;
+  readonly #connectForUpgrade: buildConnector.connector;
 
   constructor(options: ResourceProxyOptions) {
     this.#options = options;
     this.#targets = new ProxyTargets(options);
     const { tls, connectTimeoutMs } = options;
     this.#kubelets = kubeletConnections(tls, connectTimeoutMs);
-    this.#others = new Agent({ connect: { rejectUnauthorized: false, timeout: connectTimeoutMs }, ...noTimeouts });
+    const connection = { rejectUnauthorized: false, timeout: connectTimeoutMs };
+    this.#others = lenientAgent(connection, noTimeouts);
+    this.#connectForUpgrade = buildConnector({ ...connection, allowH2: false });
   }
 
   /** Proxies a request and streams the backend's response. @throws StatusError before anything is written. */
   async proxy({ info, raw, response }: ApiRequest): Promise<void> {
-    const { prefix = '', rest = '', query = '' } = proxiedPath.exec(raw.url ?? '')?.groups ?? {};
+    const [prefix, rest] = splitPath(info);
+    const { url = '' } = raw;
+    const query = url.includes('?') ? url.slice(url.indexOf('?')) : '';
     if (rest === '' && (raw.method === 'GET' || raw.method === 'HEAD')) {
       response.writeHead(301, { location: `${prefix}/${query}` }).end();
       return;
@@ -88,10 +107,9 @@ export class ResourceProxy implements AsyncDisposable {
       isIdentityHeader: this.#options.isIdentityHeader,
     });
     if (raw.headers.upgrade !== undefined) {
-      const { tls } = this.#options;
       const refusal = await this.#options.tunnels.join(`${origin}${path}`, raw, response, {
         headers,
-        tls: target.isKubelet ? tls.current : {},
+        connect: target.isKubelet ? undefined : this.#connectForUpgrade,
       });
       if (refusal === undefined) return;
       response.writeHead(refusal.code, { 'content-type': 'text/plain; charset=utf-8' }).end(refusal.text);

@@ -13,9 +13,10 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
+import { CANONICAL_HEAD_BYTES_MAX, lenientConnector } from '@naru/component/lenient-agent';
+import { acceptWebSocket, handshakeProblem, offeredProtocols } from '@naru/component/web-socket';
 import type { FastifyInstance } from 'fastify';
 import type { buildConnector } from 'undici';
-import { WebSocketServer, type WebSocket } from 'ws';
 
 /** Maximum concurrent upgraded connections. Further requests get a 429. */
 const TUNNELS_MAX = 1024;
@@ -29,7 +30,7 @@ const ANSWER_TIMEOUT_MS = 120_000;
 /** Backpressure threshold for a WebSocket's send buffer. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
 /** Subprotocols of a read-only WebSocket (k8s.io/apiserver/pkg/util/wsstream): binary, or base64 for text-only clients. */
-const readerProtocols = ['binary.k8s.io', 'base64.binary.k8s.io'] as const;
+const readerProtocols = ['binary.k8s.io', 'base64.binary.k8s.io'];
 
 /** Headers of an upgrade request that must be forwarded to the backend. */
 const forwardedHeaders = /^(connection|upgrade|sec-websocket-.*|x-stream-protocol-version)$/u;
@@ -56,11 +57,10 @@ interface UpgradeTunnelsOptions {
   readonly connectTimeoutMs: number;
 }
 
-/** TLS options and headers for tunnels other than exec, attach and port-forward. */
+/** The connection and headers for tunnels other than exec, attach and port-forward. */
 export interface TunnelOptions {
-  readonly tls?: TlsMaterial;
-  /** Opens and verifies the connection, in place of `tls`. */
-  readonly connect?: buildConnector.connector;
+  /** Opens and verifies the connection. Undefined for a kubelet. */
+  readonly connect: buildConnector.connector | undefined;
   readonly headers: Readonly<Record<string, string | string[]>>;
 }
 
@@ -73,11 +73,6 @@ interface UpgradeRefusal {
 export class UpgradeTunnels {
   readonly #options: UpgradeTunnelsOptions;
   readonly #sockets = new Set<Duplex>();
-  readonly #readers = new WebSocketServer({
-    noServer: true,
-    perMessageDeflate: false,
-    handleProtocols: (offered) => readerProtocols.find((each) => offered.has(each)) ?? false,
-  });
 
   constructor(options: UpgradeTunnelsOptions) {
     this.#options = options;
@@ -115,23 +110,21 @@ export class UpgradeTunnels {
   /**
    * Upgrades the client's connection to a WebSocket and streams `source` to it. @throws StatusError before anything is written.
    */
-  async send(source: Readable, raw: IncomingMessage, response: HttpResponse): Promise<void> {
-    const offered = raw.headers['sec-websocket-protocol']?.split(',').map((each) => each.trim()) ?? [];
-    if (offered.length > 0 && !readerProtocols.some((each) => offered.includes(each)))
+  async send(source: Readable, raw: HttpRequest, response: HttpResponse): Promise<void> {
+    const problem = handshakeProblem(raw);
+    if (problem !== undefined) throw newBadRequest(problem);
+    const offered = offeredProtocols(raw);
+    const protocol = offered.length === 0 ? '' : offered.find((each) => readerProtocols.includes(each));
+    if (protocol === undefined)
       throw newStatusError(
         'Forbidden',
         `requested protocol(s) are not supported: [${offered.join(' ')}]; supports [${readerProtocols.join(' ')}]`,
       );
-    const socket = this.#take(raw, response);
+    const socket = this.#take(raw, response).once('close', () => source.destroy());
     response.writeHead(101);
-    const webSocket = await new Promise<WebSocket>((resolve) => {
-      socket.once('close', () => source.destroy());
-      this.#readers.handleUpgrade(raw, socket, Buffer.alloc(0), resolve);
-    });
-    webSocket.on('error', () => webSocket.terminate());
-    // The client sends no data, but the socket must be read to receive its close frame.
-    webSocket.resume();
-    const isText = webSocket.protocol === 'base64.binary.k8s.io';
+    const webSocket = acceptWebSocket(raw, socket, protocol);
+    if (webSocket === undefined) return;
+    const isText = protocol === 'base64.binary.k8s.io';
     // An empty first message signals that the stream is ready.
     webSocket.send(isText ? '' : Buffer.alloc(0));
     try {
@@ -170,7 +163,6 @@ export class UpgradeTunnels {
     options: TunnelOptions | undefined,
   ): Promise<UpgradeRefusal | { readonly message: IncomingMessage; readonly socket: Duplex; readonly head: Buffer }> {
     const { connectTimeoutMs } = this.#options;
-    const tls = options?.tls ?? this.#options.tls.current;
     const { method = 'GET' } = raw;
     const ofUpgrade = Object.fromEntries(Object.entries(raw.headers).filter(([name]) => forwardedHeaders.test(name)));
     const headers = { ...options?.headers, ...ofUpgrade };
@@ -182,9 +174,9 @@ export class UpgradeTunnels {
         method,
         headers,
         ...(options?.connect === undefined
-          ? { agent: false }
-          : { createConnection: connectionTo(url, options.connect) }),
-        ...backendTlsOptions(tls),
+          ? { agent: false, ...backendTlsOptions(this.#options.tls.current) }
+          : { createConnection: connectionTo(url, lenientConnector(options.connect)) }),
+        maxHeaderSize: CANONICAL_HEAD_BYTES_MAX,
       });
       const giveUp = (): void => void request.destroy(new Error('timed out'));
       let timer = setTimeout(giveUp, connectTimeoutMs);
@@ -217,7 +209,9 @@ export class UpgradeTunnels {
 function connectionTo(url: string, connect: buildConnector.connector): NonNullable<RequestOptions['createConnection']> {
   const { host, hostname, port, protocol } = new URL(url);
   return (_options, done) => {
-    connect({ host, hostname, port, protocol }, (error, socket) => done(error, socket as Duplex));
+    connect({ host, hostname: hostname.replace(/^\[(.*)\]$/u, '$1'), port, protocol }, (error, socket) =>
+      done(error, socket as Duplex),
+    );
     return undefined;
   };
 }
