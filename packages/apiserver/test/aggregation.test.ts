@@ -13,6 +13,7 @@ import t, { containing } from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
 import { alternativeNames, CertificateSigner, DynamicTls, selfSign } from '@naru/component';
 import { eventually, runProgram, selfSignedCertificate } from '@naru/testkit';
+import { WebSocket, WebSocketServer } from 'ws';
 import { apiServiceStrategy } from '../src/registry/strategies/apiregistration/api-service.ts';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';
@@ -168,7 +169,13 @@ const zoo = createServer(
     void answer(request, response);
   },
 ).listen(0, '127.0.0.1');
-zoo.on('upgrade', (request: IncomingMessage, socket) => {
+zoo.on('upgrade', (request: IncomingMessage, socket, head) => {
+  if (request.url?.includes('watch=true') === true) {
+    new WebSocketServer({ noServer: true }).handleUpgrade(request, socket, head, (client) => {
+      client.send(JSON.stringify(request.headers));
+    });
+    return;
+  }
   const key = request.headers['sec-websocket-key'] ?? '';
   const accept = createHash('sha1').update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest('base64');
   socket.write(
@@ -459,6 +466,18 @@ await t.test('watches and upgrades are proxied as streams', async (t) => {
   }
   t.match(text, /^HTTP\/1\.1 101 /u);
   socket.destroy();
+});
+
+await t.test("a browser's watch reaches the extension API server with its Origin, and without its token", async (t) => {
+  const token = `base64url.bearer.authorization.k8s.io.${Buffer.from('admin').toString('base64url')}`;
+  const socket = new WebSocket(`${api.url}${animals}?watch=true`, [token, 'any'], { origin: 'https://example.com' });
+  t.match(JSON.parse(String((await once(socket, 'message'))[0])), {
+    origin: 'https://example.com',
+    'sec-websocket-protocol': 'any',
+    'x-remote-user': 'admin',
+  });
+  socket.close();
+  await once(socket, 'close');
 });
 
 await t.test('discovery and OpenAPI include the extension API', async (t) => {

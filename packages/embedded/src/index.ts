@@ -10,4 +10,13 @@ export { start, type EmbeddedCluster, type EmbeddedOptions } from './embedded-cl
 export type { ClockReading, SettleOptions, TimeParticipant } from './time/cluster-time.ts';
 export type { EmbeddedSnapshot } from './snapshot/snapshots.ts';
 export type { StoreWrite } from './store-feed.ts';
-export { decodeBody, readRequest, watchFormatOf, type RequestTarget, type WatchFormat } from './wire-format.ts';
+export {
+  acceptWatchSocket,
+  decodeBody,
+  isWebSocketWatch,
+  readRequest,
+  takeWebSocketToken,
+  watchFormatOf,
+  type RequestTarget,
+  type WatchFormat,
+} from './wire-format.ts';

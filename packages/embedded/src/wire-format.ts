@@ -2,6 +2,8 @@
 import { isJsonObject, type JsonObject } from '@naru/api';
 import { isProtobuf, protobufCodec, requestInfoOf, splitUrl, type RequestInfo } from '@naru/apiserver';
 
+export { acceptWatchSocket, isWebSocketWatch, takeWebSocketToken } from '@naru/apiserver';
+
 export interface RequestTarget extends RequestInfo {
   readonly query: URLSearchParams;
 }

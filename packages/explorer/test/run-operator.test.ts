@@ -1,5 +1,5 @@
 // Each fault alone. The "operator" is a client that the test drives, so every request is the test's own.
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import { connect } from 'node:http2';
 import { configMaps, secrets, serviceAccounts, type ConfigMap, type KubeObject, type Resource } from '@naru/api';
 import { loadKubeconfig, RestClient, type RestClientOptions } from '@naru/client';
@@ -7,6 +7,7 @@ import { decodeBody, watchFormatOf } from '@naru/embedded';
 import { startCluster, type Fault, type Identity, type RunningOperator } from '@naru/naru';
 import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
+import { WebSocket } from 'ws';
 
 await using cluster = await startCluster({ nodes: 0 });
 const clean = await cluster.snapshot();
@@ -260,6 +261,52 @@ await t.test('protobuf writes and watch events trigger faults, and the 410 is pr
   t.match(first, { type: 'ADDED', object: { kind: 'ConfigMap', metadata: { name: 'a' } } });
   t.equal(format.read(bytes.subarray(0, (first?.length ?? 0) - 1)), undefined);
   t.match(format.read(bytes.subarray(first?.length)), { type: 'ERROR', object: { kind: 'Status', code: 410 } });
+});
+
+/** Opens a watch over WebSocket, with the token as a subprotocol. `next` gives the type and name or code of an event. */
+async function watchSocket({ access }: Driven, query: string): Promise<() => Promise<string>> {
+  const token = `base64url.bearer.authorization.k8s.io.${Buffer.from(access.bearerToken ?? '').toString('base64url')}`;
+  const url = `${access.server}/api/v1/configmaps?watch=true&labelSelector=test&${query}`;
+  const socket = new WebSocket(url, [token, 'any'], { ca: access.tls.ca, origin: access.server });
+  const messages = on(socket, 'message', { close: ['close'] });
+  await once(socket, 'open');
+  return async () => {
+    const { done, value } = (await messages.next()) as IteratorResult<[Buffer], undefined>;
+    if (done === true) return 'end';
+    const { type, object } = JSON.parse(String(value[0])) as { type: string; object: ConfigMap & { code?: number } };
+    return `${type} ${object.code ?? object.metadata?.name}`;
+  };
+}
+
+await t.test('a watch over WebSocket lags, expires, and ends with a restart', async (t) => {
+  const driven = await drive(t);
+  const { operator } = driven;
+  const next = await watchSocket(driven, '');
+  const lag = await operator.inject({ type: 'lag-watch', target: 'ConfigMap' });
+  const order: string[] = [];
+  const first = next().then((event) => order.push(event));
+  const [seen] = await cluster.apply([configMap('a'), configMap('b')]);
+  order.push(await lag.triggered().then(() => 'held'));
+  await lag.release();
+  await first;
+  t.strictSame([...order, await next()], ['held', 'ADDED a', 'ADDED b']);
+
+  const expiry = await operator.inject({ type: 'expire-watch', target: 'ConfigMap' });
+  await cluster.delete('ConfigMap/b');
+  await expiry.triggered();
+  await expiry.release();
+  t.strictSame([await next(), await next()], ['ERROR 410', 'end']);
+  const resumed = await watchSocket(driven, `resourceVersion=${seen?.metadata.resourceVersion}`);
+  t.strictSame([await resumed(), await resumed()], ['ERROR 410', 'end']);
+
+  const open = await watchSocket(driven, '');
+  t.equal(await open(), 'ADDED a');
+  await operator.inject({ type: 'stale-list' });
+  await operator.restart();
+  t.equal(await open(), 'end');
+  const streaming = 'sendInitialEvents=true&resourceVersionMatch=NotOlderThan';
+  await t.rejects(watchSocket(driven, streaming), /response: 500/u, 'a streaming list fails once');
+  await t.rejects(watchSocket(driven, 'timeoutSeconds=soon'), /response: 400/u);
 });
 
 await t.test('the operator keeps its identity, and so does a token of its own', async (t) => {

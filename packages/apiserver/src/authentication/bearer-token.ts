@@ -1,12 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import { newUnauthorized } from '@naru/api';
 import type { HttpRequest } from '@naru/component/http2';
+import { offeredProtocols } from '@naru/component/web-socket';
 
 /** The token of `Authorization: Bearer TOKEN`, or undefined. */
 export function bearerToken(request: HttpRequest): string | undefined {
   const header = request.headers.authorization;
   if (header === undefined) return undefined;
-  const match = /^bearer +(\S+) *$/iu.exec(header);
+  const match = /^bearer +(\S+)/iu.exec(header);
   return match?.[1];
 }
 
@@ -18,11 +19,11 @@ const tokenProtocol = 'base64url.bearer.authorization.k8s.io.';
  * token is removed from the request, so that backends never see it.
  * @throws StatusError Unauthorized for a malformed token.
  */
-export function takeWebSocketToken({ headers, headersDistinct }: HttpRequest): string | undefined {
-  const offered = headers[protocolHeader];
-  if (offered === undefined || !offered.includes(tokenProtocol) || headers.upgrade?.toLowerCase() !== 'websocket')
+export function takeWebSocketToken(request: Pick<HttpRequest, 'headers' | 'headersDistinct'>): string | undefined {
+  const { headers, headersDistinct } = request;
+  if (headers[protocolHeader]?.includes(tokenProtocol) !== true || headers.upgrade?.toLowerCase() !== 'websocket')
     return undefined;
-  const protocols = offered.split(',').map((each) => each.trim());
+  const protocols = offeredProtocols(request);
   const others = protocols.filter((each) => !each.startsWith(tokenProtocol));
   const [encoded, ...more] = protocols.filter((each) => each.startsWith(tokenProtocol));
   const token = Buffer.from(encoded?.slice(tokenProtocol.length) ?? '', 'base64url');

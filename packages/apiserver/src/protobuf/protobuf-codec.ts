@@ -24,7 +24,7 @@ const magic = Buffer.from('k8s\0');
 const unknownMessage = 'k8s.io.apimachinery.pkg.runtime.Unknown';
 /** The fields of Unknown after the object: an empty contentEncoding and contentType, which upstream sends. */
 const unknownTail = Buffer.from([0x1a, 0, 0x22, 0]);
-const FRAME_HEAD_BYTES = 4;
+export const FRAME_HEAD_BYTES = 4;
 /** Tags of the length-delimited fields 1 and 2. */
 const TAG_ONE = 0x0a;
 const TAG_TWO = 0x12;

@@ -37,18 +37,20 @@ import { newForbiddenRequest } from '../authorization/forbidden.ts';
 import { timeSlicer } from '../long-work/server-work.ts';
 import type { ApiRequest, ApiResponse, PathRequest } from './api-request.ts';
 import { writeApiResponse, writeError, writeNotFound } from './api-responder.ts';
+import { isWebSocketWatch } from './handlers/watch-socket.ts';
 import { impersonatedUser } from './filters/impersonation.ts';
 import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
 import { streamSubresources } from './proxy/kubelet-proxy.ts';
 import type { ServerMetrics } from './metrics.ts';
 import type { RequestSeries } from './request-metrics.ts';
 import { Negotiator, type MediaType } from './negotiation/negotiation.ts';
+import { unsupportedMediaType } from './negotiation/object-body.ts';
 import { isTooDeep, readRequestBody } from './negotiation/request-body.ts';
 import { YamlWorkerPool } from './negotiation/yaml-worker-pool.ts';
 import { acceptUpgrades, isStreamUpgrade, isUpgrade } from './proxy/upgrade-tunnels.ts';
 import { beginDeadline } from './filters/request-deadline.ts';
 import { Warnings } from './warnings.ts';
-import { requestInfoOf, splitUrl, type RequestInfo } from '../request/request-info.ts';
+import { originForm, requestInfoOf, splitUrl, type RequestInfo } from '../request/request-info.ts';
 import { WaitTimer } from '../request/wait-timer.ts';
 import { TooManyRequests, writeTooManyRequests, type RequestLimiter } from '../flowcontrol/request-limiter.ts';
 
@@ -159,7 +161,9 @@ export interface HttpServer extends FastifyInstance {
 export function createHttpServer(options: HttpServerOptions): HttpServer {
   const { tls, http2, logger } = options;
   const shouldUpgradeCallback = (raw: HttpRequest): boolean =>
-    isStreamUpgrade(raw) || (isUpgrade(raw) && options.delegate?.serves(splitUrl(raw.url ?? '').path) === true);
+    isStreamUpgrade(raw) ||
+    isWebSocketWatch(raw) ||
+    (isUpgrade(raw) && options.delegate?.serves(splitUrl(raw.url ?? '').path) === true);
   const app = fastify({
     logger: false,
     bodyLimit: BODY_BYTES_MAX,
@@ -168,6 +172,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     forceCloseConnections: 'idle',
     exposeHeadRoutes: false,
     return503OnClosing: false,
+    rewriteUrl: ({ url = '' }: HttpRequest) => originForm(url),
     schemaController: withoutSchemas,
     frameworkErrors: (error: unknown, request: FastifyRequest, reply: FastifyReply) =>
       refuse(error, request.raw, reply),
@@ -248,8 +253,9 @@ function refusalOf(error: unknown): unknown {
     case 'FST_ERR_CTP_INVALID_CONTENT_LENGTH':
     case 'FST_ERR_CTP_EMPTY_JSON_BODY':
     case 'FST_ERR_BAD_URL':
-    case 'FST_ERR_CTP_INVALID_MEDIA_TYPE':
       return newBadRequest((error as Error).message);
+    case 'FST_ERR_CTP_INVALID_MEDIA_TYPE':
+      return unsupportedMediaType();
     // The client disconnected. This is not a server error, and the response is never read.
     case 'ECONNRESET':
       return newBadRequest('unexpected EOF');
@@ -293,6 +299,7 @@ class RequestFilters {
     response.setMaxListeners(LISTENERS_MAX);
     response.setHeader('cache-control', 'no-cache, private');
     if (isClosing()) response.shouldKeepAlive = false;
+    if (raw.headers['content-type'] === '') delete raw.headers['content-type'];
     const { path, query } = splitUrl(raw.url ?? '/');
     let info: RequestInfo;
     try {

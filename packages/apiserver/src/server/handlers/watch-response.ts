@@ -1,7 +1,8 @@
 /** Streams watch responses. */
 import { apiVersionOf, isStatusError, type Resource } from '@naru/api';
 import type { Clock, LongWork } from '@naru/component';
-import type { HttpResponse } from '@naru/component/http2';
+import type { BodyWriter, HttpResponse } from '@naru/component/http2';
+import { isWebSocketRequest } from '@naru/component/web-socket';
 import { CacheWatcher, type CacheWatcherOptions } from '../../cache/cache-watcher.ts';
 import { ConvertingWatcher } from '../../cache/converting-watcher.ts';
 import { encodeControlFrame, type FrameEncoder } from '../../cache/cache-event.ts';
@@ -11,9 +12,12 @@ import type { WatchScope } from '../../cache/watcher-index.ts';
 import type { CacheReads } from './cache-reads.ts';
 import { predicateOf, scopeOf, type ListOptions } from './list-options.ts';
 import type { ObjectConverter } from '../negotiation/object-converter.ts';
+import { acceptWatchSocket } from './watch-socket.ts';
 
 /** How long a client may take to read the rest of an ended watch before it is disconnected. */
 const UNREAD_END_MS = 10_000;
+/** The same at shutdown, which waits for upgraded connections. */
+const UNREAD_SHUTDOWN_MS = 5000;
 
 interface WatchRequestOptions {
   readonly work: LongWork;
@@ -52,9 +56,7 @@ export async function serveWatch(
   const startsNow = wantsInitial || resourceVersion === undefined || resourceVersion === 0;
   await (startsNow ? reads.waitFor(resourceVersion) : reads.checkWatchStart(resourceVersion));
   if (response.destroyed) return;
-  response.statusCode = 200;
-  response.setHeader('content-type', request.contentType);
-  response.flushHeaders();
+  const output = openOutput(response, request.contentType);
 
   const scope: WatchScope =
     request.name === '' ? scopeOf(options, namespace, request.triggerFields) : { namespace, name: request.name };
@@ -69,7 +71,7 @@ export async function serveWatch(
       : request.minRequestTimeoutMs * (1 + request.random());
   const { converter } = request;
   const watcherOptions: CacheWatcherOptions = {
-    output: response,
+    output,
     matches,
     encoder: request.encoder,
     onEvent: request.onEvent,
@@ -82,7 +84,7 @@ export async function serveWatch(
       if (!response.closed)
         response.once(
           'close',
-          clock.after(UNREAD_END_MS, () => response.destroy()),
+          clock.after(shutdown.aborted ? UNREAD_SHUTDOWN_MS : UNREAD_END_MS, () => response.destroy()),
         );
     },
   };
@@ -114,6 +116,21 @@ export async function serveWatch(
     if (!isStatusError(error)) throw error;
     watcher.fail(error);
   }
+}
+
+/** @throws StatusError for an invalid WebSocket handshake. */
+function openOutput(response: HttpResponse, contentType: string): BodyWriter {
+  const { req, socket } = response;
+  if (socket !== null && isWebSocketRequest(req)) {
+    const output = acceptWatchSocket(req, socket, contentType);
+    // This sends nothing, but tells the audit log and the metrics that the response has started.
+    response.writeHead(101);
+    return output;
+  }
+  response.statusCode = 200;
+  response.setHeader('content-type', contentType);
+  response.flushHeaders();
+  return response;
 }
 
 function bookmarkEncoder({ resource, metadataVersion }: WatchRequestOptions): CacheWatcherOptions['bookmark'] {

@@ -5,11 +5,16 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Agent } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
+import type { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { createSecureContext } from 'node:tls';
-import { deferReset, hopByHopHeaders, https, newKubeconfig } from '@naru/component';
+import { isStatusError } from '@naru/api';
+import { deferReset, hopByHopHeaders, http, https, newKubeconfig, onUpgrade, upgradeResponse } from '@naru/component';
 import {
+  acceptWatchSocket,
+  isWebSocketWatch,
   readRequest,
+  takeWebSocketToken,
   type EmbeddedCluster,
   type Identity,
   type IssuedCertificate,
@@ -17,6 +22,8 @@ import {
 } from '@naru/embedded';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { CLUSTER_NAME } from '@naru/embedded/kubeconfig';
+
+type Request = Http2ServerRequest | IncomingMessage;
 
 /** One request of the operator. */
 export interface Exchange {
@@ -26,6 +33,7 @@ export interface Exchange {
   readonly signal: AbortSignal;
   /** Sends the request to the API server, with the operator's identity. */
   forward(query?: URLSearchParams): Promise<IncomingMessage>;
+  /** For a watch that succeeds, each chunk must consist of whole events. */
   respond(code: number, headers: IncomingHttpHeaders, body: Iterable<Buffer> | AsyncIterable<Buffer>): Promise<void>;
   /** Resets the HTTP/2 stream, or closes the HTTP/1.1 connection. */
   drop(): void;
@@ -95,13 +103,20 @@ export class Proxy implements Disposable {
     const options = { cert, key, allowHTTP1: true };
     const sockets = new Set<Socket>();
     const inFlight = new Set<Promise<void>>();
-    const listening = process.getBuiltinModule('node:http2').createSecureServer(options, (request, response) => {
+    const serve = (request: Request, response: Http2ServerResponse | ServerResponse): void => {
       const done = this.#exchange(request, response)
         .then(handle)
         // One side has disconnected, or the request is malformed.
         .catch((error: unknown) => deferReset(() => response.destroy(error as Error)))
         .finally(() => inFlight.delete(done));
       inFlight.add(done);
+    };
+    const listening = process.getBuiltinModule('node:http2').createSecureServer(options, serve);
+    // node:http2 has no option for this callback of its HTTP/1.1 connections.
+    Object.assign(listening, { shouldUpgradeCallback: isWebSocketWatch });
+    onUpgrade(listening, (request, socket, head) => {
+      if (head.length > 0) socket.unshift(head);
+      serve(request, upgradeResponse(request, socket));
     });
     listening.on('connection', (socket: Socket) => {
       sockets.add(socket.setNoDelay().once('close', () => sockets.delete(socket)));
@@ -137,14 +152,18 @@ export class Proxy implements Disposable {
     this.#anonymous.destroy();
   }
 
-  async #exchange(request: Http2ServerRequest, response: Http2ServerResponse | ServerResponse): Promise<Exchange> {
+  async #exchange(request: Request, response: Http2ServerResponse | ServerResponse): Promise<Exchange> {
     const closed = new AbortController();
     const { signal } = closed;
     response.once('close', () => closed.abort());
-    const { method, url } = request;
+    const { method = '', url = '' } = request;
     const target = readRequest(method, url);
     const body = await buffer(request);
+    const webSocket = request instanceof http.IncomingMessage && isWebSocketWatch(request) ? request : undefined;
+    const token = webSocket && takeWebSocketToken(webSocket);
+    // The API server gets a plain watch, also if the operator has asked for a WebSocket.
     const headers = endToEnd(request.headers);
+    if (token !== undefined) headers.authorization ??= `Bearer ${token}`;
     const isOwn = this.#own.has(headers.authorization ?? '');
     if (isOwn) delete headers.authorization;
     if (body.length > 0) headers['content-length'] = String(body.length);
@@ -168,9 +187,20 @@ export class Proxy implements Disposable {
         });
       },
       async respond(code, fields, chunks) {
-        const output = response as ServerResponse;
-        if (!signal.aborted) output.writeHead(code, endToEnd(fields));
-        if (!signal.aborted && target.verb === 'watch') output.flushHeaders();
+        const plain = response as ServerResponse;
+        let output: Writable = plain;
+        if (webSocket !== undefined && code === 200) {
+          try {
+            output = acceptWatchSocket(webSocket, webSocket.socket, fields['content-type'] ?? '');
+          } catch (error) {
+            if (!isStatusError(error)) throw error;
+            plain.writeHead(error.code, { 'content-type': 'application/json' }).end(JSON.stringify(error.status));
+            return;
+          }
+        } else if (!signal.aborted) {
+          plain.writeHead(code, endToEnd(fields));
+          if (target.verb === 'watch') plain.flushHeaders();
+        }
         // Not `pipeline`, which waits for ever on an HTTP/2 stream that has closed.
         for await (const chunk of chunks) {
           signal.throwIfAborted();
