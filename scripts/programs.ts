@@ -433,13 +433,17 @@ async function ensureCached(name: string, install: (to: string) => Promise<void>
 }
 
 /** Packages of conda-forge, kept in the cache. @returns their prefix; undefined if there is no micromamba, or it cannot fetch them */
-export async function ensureConda(packages: readonly string[], platform?: 'win-64'): Promise<string | undefined> {
+export async function ensureConda(
+  packages: readonly string[],
+  { platform, noDependencies }: { readonly platform?: 'win-64'; readonly noDependencies?: boolean } = {},
+): Promise<string | undefined> {
   return await ensureCached([...packages, platform ?? []].flat().join('_'), async (to) => {
     const micromamba = await onPath('micromamba');
     if (micromamba === undefined) throw new Error(`micromamba is missing, so ${packages.join(' ')} cannot be fetched`);
     process.stderr.write(`fetching ${packages.join(' ')} for the tests…\n`);
     const flags = ['--yes', '--quiet', '--no-rc', '--override-channels', '--channel=conda-forge'];
     if (platform !== undefined) flags.push(`--platform=${platform}`);
+    if (noDependencies === true) flags.push('--no-deps');
     await run(micromamba, ['create', ...flags, '--prefix', to, ...packages]);
   });
 }
@@ -454,6 +458,22 @@ export async function ensureKubernetes(): Promise<string | undefined> {
 export async function ensureUpstreamKubectl(): Promise<string | undefined> {
   const prefix = await ensureConda(['kubernetes-client=1.34.3']);
   return prefix === undefined ? undefined : join(prefix, 'bin', 'kubectl');
+}
+
+/** A JDK, and the jars of Spark, which include the fabric8 client. @returns their directories, or undefined as `ensureConda` */
+export async function ensureSpark(): Promise<{ readonly jdk: string; readonly jars: string } | undefined> {
+  const [jdk, spark] = [
+    await ensureConda(['openjdk=17']),
+    await ensureConda(['pyspark=4.1.2'], { noDependencies: true }),
+  ];
+  return jdk === undefined || spark === undefined ? undefined : { jdk, jars: join(spark, 'pyspark', 'jars') };
+}
+
+/** Debian's Python, with Kubernetes' own client. @throws Error if they are missing and cannot be installed */
+export async function ensurePythonClient(): Promise<string> {
+  if (!(await exists('/usr/lib/python3/dist-packages/kubernetes')))
+    await installDebian('python3', 'python3-kubernetes');
+  return '/usr/bin/python3';
 }
 
 /** Debian's `golang-NAME-dev`, by their directory in the cache. */

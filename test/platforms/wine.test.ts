@@ -23,7 +23,9 @@ wait $!`;
 const FOR_WINDOWS = ['--os=win32', '--cpu=x64', '--ignore-scripts'];
 
 const [wineFiles = '', node = ''] =
-  process.arch === 'x64' ? await Promise.all([ensureWine(), ensureConda(['nodejs=22.22.2'], 'win-64')]) : [];
+  process.arch === 'x64'
+    ? await Promise.all([ensureWine(), ensureConda(['nodejs=22.22.2'], { platform: 'win-64' })])
+    : [];
 const skip = (wineFiles === '' || node === '') && "Wine and Windows' Node need x64, apt and micromamba";
 
 /** Under Wine, loading the hundreds of files of client-node takes over 10 CPU seconds, at each start of the operator. */
