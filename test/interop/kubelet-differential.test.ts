@@ -3,7 +3,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
-import type { Node } from '@naru/api';
+import { canonicalQuantity, type Node } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import { parseThresholds } from '../../packages/kubelet/src/plan/eviction.ts';
 import { allocatable } from '../../packages/kubelet/src/plan/node-allocatable.ts';
@@ -63,8 +63,10 @@ await t.test('pods behave the same on the naru kubelet and the upstream kubelet'
     t.match(status?.nodeInfo?.kubeletVersion, /^v1\.34\.\d+$/u, 'the upstream kubelet joins');
     const thresholds = parseThresholds(Object.entries(upstreamReservation.evictionHard).map((each) => each.join('<')));
     const reservation = { reserved: upstreamReservation.systemReserved, thresholds };
+    const computed = Object.entries(allocatable(status?.capacity ?? {}, reservation));
     t.same(
-      allocatable(status?.capacity ?? {}, reservation),
+      // As the API server stores them.
+      Object.fromEntries(computed.map(([name, amount]) => [name, canonicalQuantity(amount)])),
       status?.allocatable,
       'naru computes the same allocatable resources',
     );
