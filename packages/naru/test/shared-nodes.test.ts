@@ -83,8 +83,8 @@ await t.test('a node does not hide a process of the same name', async (t) => {
     env: process.env,
     logger: silentLogger(),
   });
-  t.same(await supervisor.kill('kv-1'), ['kv-1']);
-  await t.rejects(supervisor.kill('node-1'), /node-1 shares the process hollow-nodes/u);
+  t.same(await supervisor.control.kill('kv-1'), ['kv-1']);
+  await t.rejects(supervisor.control.kill('node-1'), /node-1 shares the process hollow-nodes/u);
 });
 
 await t.test("startCluster skips a port base whose shared nodes' address is in use", async (t) => {

@@ -69,7 +69,9 @@ await t.test('an API server listens at once, unless it starts beside a running o
   });
   /** The arguments of the `count`th start of `a`. */
   const argsOfStart = async (count: number): Promise<string> =>
-    await eventually(() => readFileSync(supervisor.logFile('a'), 'utf8').match(/\[.*\]/gu)?.[count - 1] ?? false);
+    await eventually(
+      () => readFileSync(supervisor.processes.logFile('a'), 'utf8').match(/\[.*\]/gu)?.[count - 1] ?? false,
+    );
   const running = async (): Promise<unknown> =>
     await eventually(() => supervisor.status().processes.every(({ state }) => state === 'running'));
   t.equal(await argsOfStart(1), '[]', 'the first start');
@@ -77,10 +79,10 @@ await t.test('an API server listens at once, unless it starts beside a running o
   process.kill(supervisor.status().processes[0]?.pid ?? Number.NaN, 'SIGKILL');
   t.equal(await argsOfStart(2), '[--listen-when-ready]', 'after a crash');
   await running();
-  await supervisor.kill('b');
-  await t.rejects(supervisor.replace('a', 1000), /the old process keeps running/u);
+  await supervisor.control.kill('b');
+  await t.rejects(supervisor.control.replace('a', 1000), /the old process keeps running/u);
   t.equal(await argsOfStart(3), '[--listen-when-ready]', 'beside its predecessor');
-  await supervisor.kill('a');
-  await supervisor.restart('a');
+  await supervisor.control.kill('a');
+  await supervisor.control.restart('a');
   t.equal(await argsOfStart(4), '[]', 'alone');
 });

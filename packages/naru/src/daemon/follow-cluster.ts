@@ -7,7 +7,7 @@ import { StoreObserver } from '../store/observer/store-observer.ts';
 import { printStore, type StoreView } from '../store/observer/store-view.ts';
 import { quorumOf } from '../store/store-status.ts';
 import { HealthProbe } from '../supervisor/health.ts';
-import { MEMBER_GRACE_MS } from '../supervisor/supervisor.ts';
+import { MEMBER_GRACE_MS } from '../supervisor/readiness.ts';
 
 export interface Readiness {
   readonly processes: readonly Pick<ProcessSpec, 'name' | 'role' | 'healthUrl'>[];

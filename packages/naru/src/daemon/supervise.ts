@@ -22,7 +22,8 @@ import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
 import { ControlServer, type ReadyServices } from '../supervisor/control-server.ts';
 import { onDeletion } from '../supervisor/deleted-data-dir.ts';
 import { isAfterHandover, reapCompactCluster } from '../supervisor/handover.ts';
-import { Supervisor, type AgreementStatus, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
+import type { Probe } from '../supervisor/readiness.ts';
+import { Supervisor, type AgreementStatus, type ClusterStatus } from '../supervisor/supervisor.ts';
 import type { MonitoredMachine } from './monitoring/monitored-machine.ts';
 import { MonitoringServer } from './monitoring/monitoring-server.ts';
 import { showProgress, type Supervised } from './progress.ts';
@@ -33,7 +34,9 @@ const DEGRADED_TIMEOUT_SHARE = 0.75;
 export interface SupervisedStore {
   readonly hasRemoteMembers: boolean;
   readonly prepare: (spec: ProcessSpec) => Prepare | undefined;
-  readonly keeper: (ports: Pick<StoreKeeperOptions, 'print' | 'restart'> & Pick<Supervisor, 'remove'>) => StoreKeeper;
+  readonly keeper: (
+    ports: Pick<StoreKeeperOptions, 'print' | 'restart'> & Pick<Supervisor['processes'], 'remove'>,
+  ) => StoreKeeper;
 }
 
 interface SupervisedHere extends Supervised {
@@ -93,7 +96,7 @@ export async function supervise(
   const adopted = await findLeftovers(dataDir);
   const hasPods = adopted.length > 0 || isAfterHandover(context.env);
   if (adopted.length > 0) print(`adopting ${adopted.length} running processes`);
-  await supervisor.adopt(adopted);
+  await supervisor.processes.adopt(adopted);
   const status = await serve(hasPods ? withoutFailure(options) : options, {
     supervisor,
     control,
@@ -133,7 +136,8 @@ function followAgreement(
       context.print(withCommands(action === 'warn' ? `warning: ${text}` : text, context));
     if (verdict.action !== 'refuse') return;
     // An ordinary stop serves the API until the pods are gone, and this store's writes would be lost.
-    for (const { name, role } of supervisor.status().processes) if (role === 'apiserver') void supervisor.remove(name);
+    for (const { name, role } of supervisor.status().processes)
+      if (role === 'apiserver') void supervisor.processes.remove(name);
     stop.abort();
   };
   const following = agreement.follow(onVerdict, AbortSignal.any([stop.signal, end.signal]));
@@ -169,8 +173,8 @@ async function serve(options: SupervisedHere, parts: Parts): Promise<number> {
       print(text);
       if (!supervisor.status().ready) supervisor.addNotice(text);
     },
-    restart: async (name) => await supervisor.restart(name),
-    remove: async (name) => await supervisor.remove(name),
+    restart: async (name) => await supervisor.control.restart(name),
+    remove: async (name) => await supervisor.processes.remove(name),
   });
   const deadlineMs = DEGRADED_TIMEOUT_SHARE * (options.timeoutMs || Infinity);
   await supervisor.start(probe, {

@@ -31,7 +31,7 @@ export class ControlClient {
     );
   }
 
-  /** See `Supervisor.diagnose`. Empty if the supervisor is of an earlier release. */
+  /** See `Readiness.diagnose`. Empty if the supervisor is of an earlier release. */
   async diagnose(): Promise<readonly string[]> {
     return (await this.#call('GET', '/diagnosis').catch(() => [])) as readonly string[];
   }
@@ -82,7 +82,7 @@ export class ControlClient {
     await this.#call('POST', '/handover', { headers, body: JSON.stringify(successor) });
   }
 
-  /** See `Supervisor.replace`. */
+  /** See `ProcessControl.replace`. */
   async replace(name: string, timeoutMs: number): Promise<Readonly<Record<string, number>>> {
     const path = `/replace/${encodeURIComponent(name)}?timeoutMs=${Math.ceil(timeoutMs)}`;
     // A step starts at most two processes.

@@ -7,7 +7,8 @@ import { fastify, type FastifyInstance } from 'fastify';
 import { RefusedError } from '../base/errors.ts';
 import { controlSocketAddress, controlSocketPath } from './control-socket.ts';
 import { checkSuccessor, execSuccessor, isSuccessor, waitForCommands } from './handover.ts';
-import { UnknownProcessError, type ClusterStatus, type Supervisor } from './supervisor.ts';
+import { UnknownProcessError } from './process-control.ts';
+import type { ClusterStatus, Supervisor } from './supervisor.ts';
 
 const controlActions = ['kill', 'pause', 'resume', 'restart'] as const;
 export type ControlAction = (typeof controlActions)[number];
@@ -69,7 +70,7 @@ export class ControlServer implements AsyncDisposable {
       if (services === 'starting') return { ...status, ready: false };
       return services === undefined ? status : { ...status, dashboardUrl: services.dashboardUrl };
     });
-    this.#app.get('/diagnosis', async () => await supervisor.diagnose());
+    this.#app.get('/diagnosis', async () => await supervisor.readiness.diagnose());
     this.#app.post<{ Querystring: { graceMs?: string; follow?: string } }>('/stop', async ({ query }, reply) => {
       if (query.graceMs !== undefined) {
         if (!/^\d{1,15}$/u.test(query.graceMs)) return await reply.code(400).send({ message: 'invalid graceMs' });
@@ -84,23 +85,23 @@ export class ControlServer implements AsyncDisposable {
     this.#app.post<{ Params: { action: string; name: string } }>('/:action/:name', async (request, reply) => {
       const action = controlActions.find((each) => each === request.params.action);
       if (action === undefined) return await reply.code(404).send({ message: 'no such action' });
-      return { processes: await supervisor[action](request.params.name) };
+      return { processes: await supervisor.control[action](request.params.name) };
     });
     this.#app.post<{ Params: { name: string }; Querystring: { timeoutMs?: string } }>(
       '/replace/:name',
       async ({ params, query }, reply) => {
         if (!/^\d{1,9}$/u.test(query.timeoutMs ?? ''))
           return await reply.code(400).send({ message: 'invalid timeoutMs' });
-        return await supervisor.replace(params.name, Number(query.timeoutMs));
+        return await supervisor.control.replace(params.name, Number(query.timeoutMs));
       },
     );
     this.#app.post('/handover', async ({ body }, reply) => {
       if (!isSuccessor(body)) return await reply.code(400).send({ message: 'invalid successor' });
       await checkSuccessor(body, env);
       await waitForCommands(options.dataDir);
-      supervisor.refuseWhileBusy();
+      supervisor.control.refuseWhileBusy();
       await reply.send({});
-      await supervisor.flushProcessTable();
+      await supervisor.processes.flushProcessTable();
       if (supervisor.status().stopping !== true) execSuccessor(body, env);
       return undefined;
     });

@@ -38,7 +38,7 @@ export function supervisedProcesses(
   return {
     processes: async () => await Promise.resolve(supervisor.status().processes.map(view)),
     control: async (action, name) => {
-      await supervisor[action](name);
+      await supervisor.control[action](name);
     },
   };
 }

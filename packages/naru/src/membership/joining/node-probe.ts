@@ -2,7 +2,7 @@ import { nodes } from '@naru/api';
 import type { JoinedNode } from '../../spec/joined-node.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
 import { hasStarted, healthCheckFailure, passesHealthCheck } from '../../supervisor/health.ts';
-import type { Probe } from '../../supervisor/supervisor.ts';
+import type { Probe } from '../../supervisor/readiness.ts';
 import type { NodeClient } from './node-client.ts';
 
 /** Checks the health of a joined node. It reads the Node's Ready condition with the kubelet's credentials. */
