@@ -1,4 +1,4 @@
-import { existsSync, lstatSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Clock, Logger } from '@naru/component';
 import type { RuntimeService } from '../runtime-service.ts';
@@ -33,7 +33,7 @@ export function removeLogs(path: string): void {
   for (const name of [basename(path), ...rotatedLogs(path)]) rmSync(join(dirname(path), name), { force: true });
 }
 
-/** Rotates container logs: renames an oversized log, has the runtime reopen it, and deletes the oldest rotated files. */
+/** Rotates container logs: renames an oversized log, has the runtime reopen it, and deletes the oldest rotated files. A deleted log is reopened too. */
 export class LogManager {
   readonly #options: LogManagerOptions;
 
@@ -66,10 +66,13 @@ export class LogManager {
   async #rotateIfLarge(id: string, path: string): Promise<void> {
     const { runtime, clock, maxBytes = MAX_BYTES } = this.#options;
     const stats = lstatSync(path, { throwIfNoEntry: false });
-    // The kubelet was killed between the rename and the reopen.
-    if (stats === undefined && rotatedLogs(path).length > 0) return await runtime.reopenContainerLog(id);
+    // Someone deleted the log, or the kubelet was killed between the rename and the reopen.
+    if (stats === undefined) {
+      mkdirSync(dirname(path), { recursive: true });
+      return await runtime.reopenContainerLog(id);
+    }
     // cri-dockerd cannot reopen logs. It links to Docker's own file, which Docker rotates.
-    if (stats?.isFile() !== true || stats.size <= maxBytes) return;
+    if (!stats.isFile() || stats.size <= maxBytes) return;
     const now = new Date(clock.now()).toISOString();
     const renamed = `${path}.${now.replaceAll(/[-:]|\..*/gu, '').replace('T', '-')}`;
     renameSync(path, renamed);

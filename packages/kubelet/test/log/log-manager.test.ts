@@ -47,3 +47,20 @@ await t.test('logs are rotated at their size limit, and only maxFiles are kept',
   t.equal(reopened.length, 4);
   t.same(readdirSync(logs), ['0.log', '0.log.20260101-000003', '0.log.20260101-000004']);
 });
+
+await t.test('a deleted log is reopened, also if its directory was deleted', async (t) => {
+  const logs = t.testdir({ kept: {} });
+  const paths = ['kept', 'deleted'].map((each) => join(logs, each, '0.log'));
+  const runtime = {
+    listContainers: async () => paths.map((logPath) => containerStatus({ id: logPath, logPath })),
+    reopenContainerLog: async (id: string) => writeFileSync(id, ''),
+  } as unknown as RuntimeService;
+  const { signal } = new AbortController();
+  await new LogManager({ runtime, clock: new VirtualClock(), logger: silentLogger(), signal }).rotateAll();
+  t.same(readdirSync(logs, { recursive: true, encoding: 'utf8' }).toSorted(), [
+    'deleted',
+    'deleted/0.log',
+    'kept',
+    'kept/0.log',
+  ]);
+});
