@@ -197,6 +197,24 @@ await t.test('pull secrets are decoded as upstream, and a malformed one is named
     t.throws(read(config), /^invalid image pull secret "s": (?!.*hunter2)/u, config);
 });
 
+await t.test('a registry key may be a URL of the registry API, and the most specific key comes first', async (t) => {
+  const keys = [
+    'https://*.example/v1/',
+    'https://registry.example/v2/',
+    'registry.example/team/app',
+    'http://registry.example/v2/team',
+    'http://registry.example/v2/other',
+    'registry.example/v2team',
+  ];
+  const auths = Object.fromEntries(keys.map((key) => [key, { username: key }]));
+  const data = { '.dockerconfigjson': btoa(JSON.stringify({ auths })) };
+  const secret: Secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 's' }, data };
+  t.same(
+    registryCredentials('registry.example/team/app:1', [secret]).map(({ auth }) => auth.username),
+    [keys[2], keys[3], keys[1], keys[0]],
+  );
+});
+
 /** The message of the last event of a pull. */
 async function pullEvent(pullImage: (clock: VirtualClock) => Promise<void>): Promise<string> {
   const clock = new VirtualClock();

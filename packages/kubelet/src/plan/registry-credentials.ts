@@ -8,7 +8,7 @@ export interface PullCredential {
   readonly secretUid: string;
 }
 
-/** Splits a Docker config key, such as `https://index.docker.io/v1/` or `*.example.com:5000/team`, into host and path. */
+/** Splits a Docker config key, such as `https://index.docker.io/v1/` or `*.example.com:5000/team`, into host and path. An API version is not part of the path. */
 function parseKey(key: string): { readonly host: string; readonly path: string } {
   const [host = '', ...path] = key.replace(/^https?:\/\//u, '').split('/');
   if (host === 'index.docker.io' || host === 'registry-1.docker.io') return { host: DEFAULT_REGISTRY, path: '' };
@@ -16,10 +16,12 @@ function parseKey(key: string): { readonly host: string; readonly path: string }
     host,
     path: path
       .join('/')
-      .replace(/^v[12]\/?$/u, '')
+      .replace(/^v[12](?:\/|$)/u, '')
       .replace(/\/$/u, ''),
   };
 }
+
+const hasGlob = (key: string): number => Number(key.includes('*'));
 
 function matches(key: string, image: string): boolean {
   const wanted = locateImage(image);
@@ -86,11 +88,11 @@ function entriesOf({ metadata, data = {} }: Secret): readonly { readonly key: st
   }
 }
 
-/** The credentials in the pull secrets that match an image, longest registry key first. @throws Error if a Secret is malformed */
+/** The credentials in the pull secrets that match an image, longest path first. @throws Error if a Secret is malformed */
 export function registryCredentials(image: string, secrets: readonly Secret[]): readonly PullCredential[] {
   return secrets
     .flatMap((secret) => entriesOf(secret).map((entry) => ({ ...entry, secretUid: secret.metadata.uid ?? '' })))
     .filter(({ key }) => matches(key, image))
-    .toSorted((a, b) => b.key.length - a.key.length)
+    .toSorted((a, b) => parseKey(b.key).path.length - parseKey(a.key).path.length || hasGlob(a.key) - hasGlob(b.key))
     .map(({ auth, secretUid }) => ({ auth, secretUid }));
 }
