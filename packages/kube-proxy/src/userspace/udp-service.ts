@@ -6,8 +6,11 @@ import type { Backend } from '../plan/endpoints.ts';
 import { Balancer } from './balancer.ts';
 import type { ServiceSocket, SocketAddress, SocketOptions } from './service-socket.ts';
 
-/** Idle time after which a client's session and its socket are closed. */
-const IDLE_TIMEOUT_MS = 10_000;
+/** The idle times after which a session is closed: conntrack's nf_conntrack_udp_timeout and nf_conntrack_udp_timeout_stream. */
+const IDLE_TIMEOUT_MS = 30_000;
+const STREAM_IDLE_TIMEOUT_MS = 120_000;
+/** As for conntrack, a flow is a stream if it goes on after a reply, and for longer than this. A DNS query is not one. */
+const STREAM_AFTER_MS = 2000;
 /** Maximum number of sessions per listener; the least recently active one is evicted. */
 const CLIENTS_MAX = 4096;
 /** Maximum number of datagrams buffered while a session's socket connects; further ones are dropped. */
@@ -17,7 +20,9 @@ interface Session {
   readonly backend: Backend;
   readonly socket: Socket;
   readonly waiting: Buffer[];
+  readonly openedAt: number;
   connected: boolean;
+  hasReply: boolean;
   cancelIdle: Cancel;
 }
 
@@ -93,11 +98,20 @@ export class UdpService implements ServiceSocket {
       if (oldest !== undefined) this.#forget(oldest);
     }
     const socket = createSocket({ type: typeOf(backend.address) });
-    const session: Session = { backend, socket, waiting: [], connected: false, cancelIdle: () => undefined };
+    const session: Session = {
+      backend,
+      socket,
+      waiting: [],
+      openedAt: this.#clock.monotonic(),
+      connected: false,
+      hasReply: false,
+      cancelIdle: () => undefined,
+    };
     this.#sessions.set(key, session);
     socket.on('message', (answer) => {
       if (this.#sessions.get(key) !== session) return;
       this.#touch(key, session);
+      session.hasReply = true;
       server.send(answer, client.port, client.address);
     });
     // On an error such as ECONNREFUSED, drop the session so that the client's next datagram picks a backend again.
@@ -118,7 +132,8 @@ export class UdpService implements ServiceSocket {
 
   #touch(key: string, session: Session): void {
     session.cancelIdle();
-    session.cancelIdle = this.#clock.after(IDLE_TIMEOUT_MS, () => {
+    const isStream = session.hasReply && this.#clock.monotonic() - session.openedAt > STREAM_AFTER_MS;
+    session.cancelIdle = this.#clock.after(isStream ? STREAM_IDLE_TIMEOUT_MS : IDLE_TIMEOUT_MS, () => {
       if (this.#sessions.get(key) === session) this.#forget(key);
     });
     this.#sessions.delete(key);
