@@ -44,6 +44,30 @@ await t.test('--extra-config adds or overrides the flags of a component', async 
     t.equal(parseExtraConfig(wrong), undefined, wrong);
 });
 
+await t.test('a list in --extra-config keeps the entries that naru needs, unless it names them', async (t) => {
+  const cases = [
+    ['cluster-dns.hosts=git.example=10.0.0.5', 'host.naru.internal=127.0.0.1,git.example=10.0.0.5'],
+    ['cluster-dns.hosts=host.naru.internal=10.0.0.5', 'host.naru.internal=10.0.0.5'],
+    ['cluster-dns.hosts=', ''],
+    ['controller-manager.controllers=job', 'bootstrapsigner,tokencleaner,job'],
+    ['apiserver.enable-admission-plugins=AlwaysPullImages', 'NodeRestriction,AlwaysPullImages'],
+    [
+      'apiserver.enable-admission-plugins=AlwaysPullImages',
+      'AlwaysPullImages',
+      'apiserver.disable-admission-plugins=NodeRestriction',
+    ],
+    ['apiserver.requestheader-allowed-names=gateway', 'front-proxy-client,gateway'],
+    ['kube-proxy.nodeport-addresses=10.0.0.0/8', '10.0.0.0/8'],
+  ] as const;
+  for (const [setting, expected, ...others] of cases) {
+    const { role, flag } = parseExtraConfig(setting) ?? { flag: '' };
+    const { processes } = describeCluster({ ...options, extraConfig: [setting, ...others] });
+    const args = processes.find((each) => each.role === role)?.args ?? [];
+    const values = args.filter((each) => each.startsWith(`--${flag}=`)).map((each) => each.slice(flag.length + 3));
+    t.equal(values.join(), expected, setting);
+  }
+});
+
 await t.test('--extra-config for kube-proxy applies to the nodes, but not to the host', async (t) => {
   const extraConfig = ['kube-proxy.proxy-mode=iptables'];
   const { processes } = describeCluster({ ...options, runtime: 'containerd', extraConfig });

@@ -75,22 +75,48 @@ export function parseExtraConfig(text: string): { readonly role: string; readonl
 const singleNodeSetting =
   /^kubelet\.(?:config|port|healthz-[a-z-]+|hostname-override|pod-cidr|cni-config-file|bootstrap-kubeconfig|rotate-[a-z-]+)=/u;
 
-/** Applies the --extra-config flags for a process's role, overriding its defaults. */
+/** The list flags in which naru has entries that the cluster needs. */
+const extendedLists: ReadonlySet<string> = new Set([
+  'apiserver.enable-admission-plugins',
+  'apiserver.requestheader-allowed-names',
+  'cluster-dns.hosts',
+  'controller-manager.controllers',
+  'controller-manager.feature-gates',
+  'ingress.extra-bind-addresses',
+  'kube-proxy.reserved-ports',
+  'kubelet.node-labels',
+  'kubelet.redirect-host-path',
+]);
+
+/** The flags with naru's own entries of the lists that `overrides` set, except for entries that these name. An empty list keeps none. */
+function keptEntries({ role, args }: ProcessSpec, overrides: readonly string[]): readonly string[] {
+  const valuesOf = (flags: readonly string[], name: string): readonly string[] =>
+    flags.filter((each) => each.startsWith(`--${name}=`)).map((each) => each.slice(name.length + 3));
+  const keyOf = (entry: string): string => entry.replace(/=.*/su, '');
+  const names = new Set(overrides.map((each) => keyOf(each).slice(2)));
+  return [...names].flatMap((name) => {
+    const given = valuesOf(overrides, name);
+    if (!extendedLists.has(`${role}.${name}`) || given.includes('')) return [];
+    const disabled = valuesOf(overrides, name.replace(/^enable-/u, 'disable-'));
+    // `*` is no entry: it selects all default controllers.
+    const taken = new Set(['*', ...[...given, ...disabled].flatMap((each) => each.split(',')).map(keyOf)]);
+    const own = valuesOf(args, name).map((each) => (name === 'redirect-host-path' ? [each] : each.split(',')));
+    const kept = own.map((entries) => entries.filter((each) => !taken.has(keyOf(each))).join());
+    return kept.filter((each) => each !== '').map((each) => `--${name}=${each}`);
+  });
+}
+
+/** Applies the --extra-config flags for a process's role. They override its defaults, and add to the `extendedLists`. */
 export function configure(spec: ProcessSpec, extraConfig: readonly string[]): ProcessSpec {
   // Never reconfigure the host's kube-proxy: in another proxy mode it would change the host's firewall, including other programs'
   // rules.
   if (spec.role === 'kube-proxy' && spec.node === undefined) return spec;
-  const chosen = extraConfig
+  const overrides = extraConfig
     .filter((each) => parseExtraConfig(each)?.role === spec.role)
-    .filter((each) => spec.sharedNodes?.length !== 0 || !singleNodeSetting.test(each));
-  if (chosen.length === 0) return spec;
-  return {
-    ...spec,
-    args: overrideFlags(
-      spec.args,
-      chosen.map((each) => `--${each.slice(spec.role.length + 1)}`),
-    ),
-  };
+    .filter((each) => spec.sharedNodes?.length !== 0 || !singleNodeSetting.test(each))
+    .map((each) => `--${each.slice(spec.role.length + 1)}`);
+  if (overrides.length === 0) return spec;
+  return { ...spec, args: overrideFlags(spec.args, [...keptEntries(spec, overrides), ...overrides]) };
 }
 
 /** Lets a client of the API fail over to the servers of other machines. */
