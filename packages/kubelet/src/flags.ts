@@ -495,6 +495,7 @@ function evictionPolicy(values: Values): EvictionPolicy {
     thresholds: [...parse('eviction-hard'), ...soft],
     transitionMs: values['eviction-pressure-transition-period'],
     maxPodGraceSeconds: values['eviction-max-pod-grace-period'],
+    sparesSmallPods: values['spare-small-pods'],
   };
 }
 

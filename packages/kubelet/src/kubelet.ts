@@ -59,6 +59,9 @@ import { KubeletServer, type KubeletServerOptions } from './server/kubelet-serve
 import type { NodeApi, NodeListener } from './server/node-api.ts';
 import { serverOptions } from './server/server-options.ts';
 
+/** How long an eviction waits for finished pods to give up their disk space. */
+const DISCARD_WAIT_MS = 5000;
+
 /** The version that the kubelet reports: the Kubernetes version with naru's version appended. */
 export const kubeletVersion = gitVersion;
 const runtimeVersion = naruVersion;
@@ -467,7 +470,12 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       policy,
       pods: () => [...this.#workers.workers],
       usage: async () => await this.#usage.read(),
-      reclaimDisk: async () => await this.#imageGC?.deleteUnusedImages(),
+      reclaimDisk: async () => {
+        const discards = Array.from(this.#workers.workers, async (each) => await each.discardIfFinished());
+        // A pod with a stuck volume must not hold up the eviction.
+        await Promise.race([Promise.all(discards), this.#clock.sleep(DISCARD_WAIT_MS, { signal: this.#stop.signal })]);
+        await this.#imageGC?.deleteUnusedImages();
+      },
       warn: (reason, message) => this.#nodeEvent('Warning', reason, message),
       metrics: this.#metrics,
       onPressure: () => this.#updateStatus(),

@@ -17,6 +17,12 @@ export const sharedHostFlags = {
     description:
       'Record a SharedHostPath event when a DaemonSet mounts a hostPath directory that is writable and not redirected.',
   },
+  'spare-small-pods': {
+    type: 'boolean',
+    default: false,
+    description:
+      'When disk space is short, evict only pods that use at least a tenth of the threshold. For a disk that other nodes or programs fill too.',
+  },
   'add-node-host-entry': {
     type: 'boolean',
     default: false,

@@ -158,6 +158,74 @@ await t.test('an evicted pod is Failed, with the reason Evicted', async (t) => {
     { reason: 'TerminationByKubelet' },
   );
   t.equal(worker?.isActive, false);
+  t.same(await node.runtime.listContainers(), [], 'its containers are removed, which frees their disk space');
+  worker?.wake();
+  await node.clock.advance(5000);
+  t.match(node.status('p'), {
+    reason: 'Evicted',
+    containerStatuses: [{ state: { terminated: { exitCode: Number } } }],
+  });
+});
+
+await t.test('under disk pressure, a finished pod loses its containers and keeps its status', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  for (const name of ['done', 'running']) node.create(name, { restartPolicy: 'Never' });
+  await node.clock.advance(1000);
+  const [done, running] = await node.runtime.listContainers();
+  node.runtime.end(done?.id ?? '', 0);
+  await node.clock.advance(5000);
+  const before = node.status('done');
+  t.equal(before.phase, 'Succeeded');
+  for (const worker of node.workers.workers) void worker.discardIfFinished();
+  await node.clock.advance(5000);
+  t.same(await node.runtime.listContainers(), [running]);
+  for (const worker of node.workers.workers) worker.wake();
+  await node.clock.advance(5000);
+  t.same(node.status('done'), before);
+});
+
+await t.test('on a shared disk, only large pods are evicted, and the reserve is released after them', async (t) => {
+  const clock = new VirtualClock();
+  const steps: string[] = [];
+  const active = new Set(['small', 'crashed']);
+  let available = 0;
+  const manager = new EvictionManager({
+    policy: {
+      thresholds: parseThresholds(['nodefs.available<100Mi']),
+      transitionMs: 0,
+      maxPodGraceSeconds: 0,
+      sparesSmallPods: true,
+    },
+    observe: async () => ({ 'nodefs.available': { available, capacity: 1000 * MI } }),
+    pods: () =>
+      Array.from(active, (name) => ({
+        pod: pod(name),
+        get isActive() {
+          return active.has(name);
+        },
+        evict: () => active.delete(name) && steps.push(`evict ${name}`),
+      })),
+    usage: async () => ({
+      node: { name: 'n', startedAt: 0, timestamp: 0, cpuSeconds: 0, workingSetBytes: 0, availableBytes: 0 },
+      pods: [],
+    }),
+    storage: async () => ({ emptyDirs: new Map([['cache', 9 * MI]]), containers: new Map() }),
+    exitedBytes: async ({ metadata }) => (metadata.name === 'crashed' ? 900 * MI : 0),
+    reserve: { create: async () => void steps.push('create'), release: async () => void steps.push('release') },
+    reclaimDisk: async () => {},
+    warn: () => {},
+    onPressure: () => {},
+    clock,
+    logger: silentLogger(),
+    signal: new AbortController().signal,
+  });
+  await manager.synchronize();
+  t.same(steps, ['evict crashed']);
+  await manager.synchronize();
+  available = 200 * MI;
+  await manager.synchronize();
+  t.same(steps, ['evict crashed', 'release', 'create']);
 });
 
 /** Bytes that take their full size on a file system with compression. */

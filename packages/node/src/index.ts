@@ -19,6 +19,7 @@ export {
   removeCgroup,
   type CgroupLimits,
 } from './cgroups.ts';
+export { DiskReserve } from './disk-reserve.ts';
 export { fileSystemSize } from './file-system-size.ts';
 export { HELLO_IMAGE, importedNames, importMarkerOf, isImportMarker } from './imported-images.ts';
 export { listeningSockets, socketInodesOf } from './listening-sockets.ts';
@@ -38,7 +39,7 @@ export { endGuarded, guardScript, guardTemporary, spawnGuarded } from './parent-
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
 export { readOrEmpty } from './read-or-empty.ts';
 export { removeFolder, removeTree } from './remove-tree.ts';
-export { removeRoutes, ROUTE_PROTOCOL, setRoute } from './routes.ts';
+export { missingRoutes, removeRoutes, ROUTE_PROTOCOL, setRoute, type Route } from './routes.ts';
 export { readSandboxAddresses, recordSandboxAddress, watchSandboxAddresses } from './sandbox-addresses.ts';
 export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slices.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';

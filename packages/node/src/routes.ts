@@ -10,7 +10,7 @@ async function ipRoute(cidr: string, ...args: readonly string[]): Promise<string
 }
 
 /** A route through the gateway `via`, or a local route with the source address `src`. */
-type Route = { readonly cidr: string } & ({ readonly via: string } | { readonly src: string });
+export type Route = { readonly cidr: string } & ({ readonly via: string } | { readonly src: string });
 
 /** Adds or updates naru's route. Another program's route to the same range stays, and applies again once naru's is removed. */
 export async function setRoute(wanted: Route): Promise<void> {
@@ -18,6 +18,21 @@ export async function setRoute(wanted: Route): Promise<void> {
   const verb = (await ipRoute(cidr, 'show', 'table', 'all', 'exact', cidr)) === '' ? 'prepend' : 'replace';
   const target = 'via' in wanted ? [cidr, 'via', wanted.via] : ['local', cidr, 'dev', 'lo', 'src', wanted.src];
   await ipRoute(cidr, verb, ...target);
+}
+
+/** Those of the routes that the kernel lacks, or that lead to another gateway. */
+export async function missingRoutes<T extends { readonly cidr: string; readonly via?: string }>(
+  wanted: readonly T[],
+): Promise<readonly T[]> {
+  if (wanted.length === 0) return [];
+  const { stdout } = await runProgram('ip', ['-json', 'route', 'show', 'table', 'all', ...PROTOCOL]);
+  const listed = JSON.parse(stdout || '[]') as readonly { readonly dst: string; readonly gateway?: string }[];
+  const gateways = new Map(listed.map(({ dst, gateway }) => [dst, gateway]));
+  return wanted.filter(({ cidr, via }) => {
+    // `ip` prints a route to one address without a prefix length.
+    const dst = gateways.has(cidr) ? cidr : cidr.replace(/\/(?:32|128)$/u, '');
+    return !gateways.has(dst) || (via !== undefined && gateways.get(dst) !== via);
+  });
 }
 
 /** Removes naru's routes to a CIDR and to its subnets. */

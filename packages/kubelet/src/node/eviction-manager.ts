@@ -1,10 +1,12 @@
 import { podQosClass, type Pod, type Stored } from '@naru/api';
 import { messageOf, type Clock, type Logger } from '@naru/component';
+import type { DiskReserve } from '@naru/node';
 import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import {
   evictionMessage,
   isCritical,
   isMet,
+  limitOf,
   pressureOf,
   rankForEviction,
   type Candidate,
@@ -20,6 +22,8 @@ import type { PodWorker } from '../pod/pod-worker.ts';
 const PERIOD_MS = 10_000;
 /** How often pods with ephemeral storage limits are measured: upstream's volume stats period. */
 const STORAGE_PERIOD_MS = 60_000;
+/** See `EvictionPolicy.sparesSmallPods`. */
+const SMALL_POD_SHARE = 0.1;
 
 export interface EvictionPolicy {
   /** Hard and soft thresholds. Soft thresholds have a grace period. */
@@ -28,6 +32,8 @@ export interface EvictionPolicy {
   readonly transitionMs: number;
   /** The maximum termination grace period of a pod in a soft eviction. */
   readonly maxPodGraceSeconds: number;
+  /** Whether a pod that uses less than a tenth of a disk space threshold is spared, because others fill the disk too. */
+  readonly sparesSmallPods?: boolean;
 }
 
 type EvictablePod = Pick<PodWorker, 'pod' | 'isActive' | 'evict'>;
@@ -38,7 +44,11 @@ export interface EvictionManagerOptions {
   readonly pods: () => readonly EvictablePod[];
   readonly usage: () => Promise<Usage>;
   readonly storage: (pod: Stored<Pod>, usage: PodUsage | undefined) => Promise<StorageUsage>;
-  /** Frees disk space by deleting unused images, before any pod is evicted. */
+  /** The space that a pod's exited containers take. One that fills the disk usually crashes. */
+  readonly exitedBytes?: (pod: Stored<Pod>) => Promise<number>;
+  /** Space for the runtime, which cannot stop a container on a full disk. */
+  readonly reserve?: Pick<DiskReserve, 'create' | 'release'> | undefined;
+  /** Frees disk space by deleting the containers of finished pods and unused images, before any pod is evicted. */
   readonly reclaimDisk: () => Promise<void>;
   /** Records a Warning event on the Node. */
   readonly warn: (reason: string, message: string) => void;
@@ -50,6 +60,8 @@ export interface EvictionManagerOptions {
   readonly signal: AbortSignal;
 }
 
+const isDiskSpace = ({ signal }: Threshold): boolean => signal.endsWith('fs.available');
+
 /** Monitors the node's resources, and evicts pods one at a time while an eviction threshold is met. */
 export class EvictionManager {
   readonly #options: EvictionManagerOptions;
@@ -57,6 +69,7 @@ export class EvictionManager {
   readonly #met = new Map<Threshold, { readonly since: number | undefined; readonly last: number }>();
   #pressure: Pressure = { memory: false, disk: false, pid: false };
   #evicted: EvictablePod | undefined;
+  #hasJustEvicted = false;
 
   constructor(options: EvictionManagerOptions) {
     this.#options = options;
@@ -116,8 +129,19 @@ export class EvictionManager {
       const since = this.#met.get(threshold)?.since;
       return since !== undefined && now - since >= threshold.graceMs;
     });
+    await this.#manageReserve(observations);
     if (due === undefined || this.#evicted?.isActive === true) return;
     await this.#reclaim(due, observations);
+  }
+
+  /** The reserve is released a period after an eviction, when the pod's processes have been killed and cannot take the space. */
+  async #manageReserve(observations: Observations): Promise<void> {
+    const { reserve, policy } = this.#options;
+    const thresholds = policy.thresholds.filter(isDiskSpace);
+    const isShort = thresholds.some((each) => isMet(each, observations));
+    if (isShort && this.#hasJustEvicted) await reserve?.release();
+    else if (!isShort && thresholds.length > 0) await reserve?.create();
+    this.#hasJustEvicted = false;
   }
 
   async #enforceStorageLimits(): Promise<void> {
@@ -148,6 +172,11 @@ export class EvictionManager {
     });
   }
 
+  async #diskBytes(pod: Stored<Pod>, usage: PodUsage | undefined): Promise<number> {
+    const exited = await this.#options.exitedBytes?.(pod).catch(() => 0);
+    return totalBytes(await this.#storage(pod, usage)) + (exited ?? 0);
+  }
+
   #setPressure(pressure: Pressure): void {
     const before = this.#pressure;
     this.#pressure = pressure;
@@ -167,11 +196,13 @@ export class EvictionManager {
     const observation = observations[threshold.signal];
     const active = pods().filter(({ isActive }) => isActive);
     const usageOf = await this.#usage();
+    const spares = policy.sparesSmallPods === true && isDiskSpace(threshold) && observation !== undefined;
+    const bytesMin = spares ? SMALL_POD_SHARE * limitOf(threshold, observation) : 0;
     const candidates: Candidate[] = [];
     for (const { pod } of active) {
       const usage = usageOf(pod);
-      const storageBytes = threshold.signal.endsWith('fs.available') ? totalBytes(await this.#storage(pod, usage)) : 0;
-      candidates.push({ pod, usage, storageBytes });
+      const storageBytes = isDiskSpace(threshold) ? await this.#diskBytes(pod, usage) : 0;
+      if (storageBytes >= bytesMin) candidates.push({ pod, usage, storageBytes });
     }
     const [first] = rankForEviction(candidates, threshold.signal);
     if (first === undefined || observation === undefined) {
@@ -179,6 +210,7 @@ export class EvictionManager {
       return;
     }
     this.#evicted = active.find(({ pod }) => pod.metadata.uid === first.pod.metadata.uid);
+    this.#hasJustEvicted = true;
     const grace = threshold.graceMs === 0 ? 0 : policy.maxPodGraceSeconds;
     this.#evicted?.evict({ message: evictionMessage(threshold, observation, first), isDisruption: true }, grace);
     this.#options.metrics?.count('evictions', { eviction_signal: threshold.signal });

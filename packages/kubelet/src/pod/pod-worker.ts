@@ -90,6 +90,8 @@ export class PodWorker {
   /** Independent of the state, since a pod can fail or be deleted before or after its admission. */
   #isAdmitted = false;
   #hasRunAdmission = false;
+  /** Set once a finished pod must give up its containers and logs. */
+  #discards = false;
   #lastRead: RuntimePod = { sandboxes: [], containers: [] };
   /** The next sync's label in the metrics. */
   #syncType: 'create' | 'update' | 'sync' = 'create';
@@ -206,6 +208,14 @@ export class PodWorker {
     if (!this.isActive || this.#failure !== undefined) return;
     this.#event('Warning', 'Evicted', cause.message);
     this.fail({ ...cause, reason: 'Evicted' }, graceSeconds);
+  }
+
+  /** Removes the containers and logs of a pod whose terminal phase the API has stored, to free disk space. */
+  async discardIfFinished(): Promise<void> {
+    if (!isTerminalPhase(this.#desired.status?.phase) || this.#discards) return;
+    this.#discards = true;
+    this.wake();
+    await this.idle();
   }
 
   /** Resolves when the API has the pod's latest status. */
@@ -380,7 +390,7 @@ export class PodWorker {
     this.#event('Normal', 'DeadlineExceeded', message);
   }
 
-  /** Stops a failed or completed pod that still exists in the API. Its exited containers are kept for their logs. */
+  /** Stops a failed or completed pod that still exists in the API. Its exited containers are kept for their logs, unless it was evicted. */
   async #stopPod(runtime: RuntimePod): Promise<void> {
     const { probes, storage, killer, sandboxes } = this.#options;
     const own = specOf(this.#pod).terminationGracePeriodSeconds ?? 30;
@@ -391,6 +401,9 @@ export class PodWorker {
     this.#report(await this.#readRuntime(), { isTerminated: true });
     await this.#unprepareClaims();
     await storage.unmount(this.uid);
+    if (!this.#discards && this.status.reason !== 'Evicted') return;
+    await sandboxes.remove(this.uid);
+    await storage.removeLogs(this.#pod);
   }
 
   /** Releases the pod's ResourceClaims, and lets the status manager write the terminal phase that it held back. */

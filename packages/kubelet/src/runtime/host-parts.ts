@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
+import { DiskReserve } from '@naru/node';
 import { DeviceManager } from '../devices/device-manager.ts';
 import { DraDrivers } from '../dra/dra-drivers.ts';
 import { DraManager } from '../dra/dra-manager.ts';
@@ -24,7 +25,7 @@ import { DiskPodStorage } from '../pod/pod-storage.ts';
 import { ProbeManager } from '../probe/probe-manager.ts';
 import { ProbeMetrics } from '../probe/probe-metrics.ts';
 import { Prober, probeUserAgent } from '../probe/prober.ts';
-import type { ImageStore, RuntimeService } from '../runtime-service.ts';
+import { labels, type ImageStore, type RuntimeService } from '../runtime-service.ts';
 import { StreamTargets } from '../streaming/stream-targets.ts';
 import type { VolumeAccess } from '../volume/access/volume-access.ts';
 import { CsiDrivers } from '../volume/csi/csi-drivers.ts';
@@ -201,6 +202,9 @@ export function createHostParts(
           emptyDir: (name) => volumes.emptyDirPath(pod, name),
           logs: podLogDir(directories.pods, pod),
         }),
+      exitedBytes: async ({ metadata }) =>
+        (await runtime.exitedLayerBytes?.({ labelSelector: { [labels.podUid]: metadata.uid } })) ?? 0,
+      reserve: isolates ? new DiskReserve(join(rootDir, 'eviction.reserve')) : undefined,
     },
     observeNode: (observed) => csiNode.observeNode(observed),
     start() {

@@ -200,6 +200,16 @@ export class CriRuntime implements RuntimeService {
     return stats.flatMap((each) => containerStatsOf(each) ?? []);
   }
 
+  async exitedLayerBytes(filter: LabelFilter): Promise<number> {
+    const request = { filter };
+    const { stats } = await this.#call<{ readonly stats: readonly ContainerStatsMessage[] }>(
+      'ListContainerStats',
+      request,
+    );
+    const exited = stats.filter((each) => containerStatsOf(each) === undefined);
+    return exited.reduce((sum, { writableLayer }) => sum + (writableLayer?.usedBytes?.value ?? 0), 0);
+  }
+
   /** Asks for each sandbox alone, because containerd fails ListPodSandboxStats as a whole while any sandbox is stopping. */
   async listPodSandboxStats(): Promise<ReadonlyMap<string, SandboxStats>> {
     const filter = { state: { state: 'SANDBOX_READY' }, labelSelector: this.#options.ownerLabels };
