@@ -1,10 +1,12 @@
 import { familyOf, findOfFamily, isFakeNode, nodes, podCIDRsOf, type Node } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { removeRoutes, runProgram, setRoute } from '@naru/node';
+import { missingRoutes, removeRoutes, runProgram, setRoute } from '@naru/node';
 import { checkedRange, checkedUnicastAddress } from './plan/checked-values.ts';
 
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
+/** How often the kernel's routes are checked. It drops those of an interface that goes down, and a network manager may flush them. */
+const RESYNC_MS = 30_000;
 
 interface NodeRoutesOptions {
   readonly informers: InformerFactory;
@@ -68,6 +70,21 @@ export class NodeRoutes implements AsyncDisposable {
     };
     this.#nodes.addHandlers({ added: changed, updated: changed, deleted: changed });
     this.#nodes.synced({ signal }).then(changed, () => undefined);
+    void this.#resync(changed, signal);
+  }
+
+  async #resync(sync: () => void, signal: AbortSignal): Promise<void> {
+    const { clock, logger } = this.#options;
+    while (!signal.aborted) {
+      try {
+        await clock.sleep(RESYNC_MS, { signal });
+        const lost = await missingRoutes(Array.from(this.#installed.keys(), (cidr) => ({ cidr })));
+        for (const { cidr } of lost) this.#installed.delete(cidr);
+        if (lost.length > 0) sync();
+      } catch (error) {
+        if (!signal.aborted) logger.warn({ err: error }, 'failed to list the pod routes');
+      }
+    }
   }
 
   /** Waits for route changes in progress. Abort the signal of `attach` first. */
