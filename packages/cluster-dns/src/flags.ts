@@ -39,7 +39,7 @@ export const flags = {
   forward: {
     type: 'list',
     description:
-      'Upstream resolvers for names outside the cluster: ADDRESS, ADDRESS:PORT, or the absolute path of a resolv.conf file. If unset, such queries are refused.',
+      'Upstream resolvers for names outside the cluster: ADDRESS, ADDRESS:PORT, or the absolute path of a resolv.conf file, whose changes apply within seconds. If unset, such queries are refused.',
   },
   'stub-domains': {
     type: 'list',
@@ -95,6 +95,33 @@ function readServers(file: string): readonly HostPort[] {
   return [...text.matchAll(/^nameserver[ \t]+([^\s#;]+)/gmu)].map(([, address = '']) =>
     parseServer('forward', address),
   );
+}
+
+/** How long the content of a resolv.conf is trusted. It changes with the host's network, and may still be empty at boot. */
+const REREAD_MS = 5000;
+
+/** A file is read again when a query needs it. While it is unreadable or has no servers, the last ones stay. */
+function forwardOptions(
+  texts: readonly string[],
+  { clock, logger }: Environment,
+): Pick<DnsOptions, 'forward' | 'currentForward'> {
+  const isFile = (text: string): boolean => text.startsWith('/');
+  const read = (): readonly HostPort[] =>
+    texts.flatMap((each) => (isFile(each) ? readServers(each) : parseServer('forward', each)));
+  let forward = read();
+  let readAt = clock.monotonic();
+  const currentForward = (): readonly HostPort[] => {
+    if (clock.monotonic() - readAt < REREAD_MS) return forward;
+    readAt = clock.monotonic();
+    try {
+      const servers = read();
+      if (servers.length > 0) forward = servers;
+    } catch (error) {
+      logger.warn({ err: messageOf(error) }, 'failed to read the upstream resolvers');
+    }
+    return forward;
+  };
+  return { forward, ...(texts.some(isFile) && { currentForward }) };
 }
 
 /** An IPv6 address may have a zone: `fe80::1%eth0`, or `[fe80::1%eth0]:53`. */
@@ -180,9 +207,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
     addresses,
     service: parseService(values['cluster-ip'], values['advertise-address'] ?? addresses[0]?.host),
     zone: { domain, ttl: Math.ceil(values.ttl / 1000), hosts },
-    forward: (values.forward ?? []).flatMap((each) =>
-      each.startsWith('/') ? readServers(each) : parseServer('forward', each),
-    ),
+    ...forwardOptions(values.forward ?? [], environment),
     stubDomains: parseStubDomains(values['stub-domains'] ?? [], nameKey(domain)),
     cacheTtl: Math.max(0, Math.ceil(values['cache-ttl'] / 1000)),
     reusePort: values['reuse-port'],

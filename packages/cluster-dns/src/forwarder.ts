@@ -17,13 +17,13 @@ const TRIES_MIN = 3;
 
 /** Forwards queries for names outside the cluster to upstream resolvers. */
 export class Forwarder {
-  readonly #servers: readonly HostPort[];
+  readonly #servers: () => readonly HostPort[];
   /** Index of the resolver that is tried first. It moves on when that resolver does not respond and another does. */
   #first = 0;
   #waiting = 0;
 
-  constructor(servers: readonly HostPort[]) {
-    this.#servers = servers;
+  constructor(servers: readonly HostPort[] | (() => readonly HostPort[])) {
+    this.#servers = typeof servers === 'function' ? servers : () => servers;
   }
 
   /** Whether no query is waiting for an upstream response. */
@@ -49,12 +49,13 @@ export class Forwarder {
 
   async #forward(query: Query, protocol: Protocol): Promise<UpstreamResponse> {
     const first = this.#first;
-    const { length } = this.#servers;
+    const servers = this.#servers();
+    const { length } = servers;
     let last: UpstreamResponse | undefined;
     let failure: unknown;
     for (let i = 0; i < length || (i < TRIES_MIN && last === undefined); i++) {
       const at = (first + i) % length;
-      const server = this.#servers[at];
+      const server = servers[at];
       if (server === undefined) break;
       try {
         const response = await exchange(query, server, protocol);

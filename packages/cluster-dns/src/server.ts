@@ -40,6 +40,8 @@ export interface DnsOptions {
   readonly addresses: readonly HostPort[];
   /** Upstream resolvers for names outside the cluster. If empty, such queries are refused. */
   readonly forward: readonly HostPort[];
+  /** Returns the current value of `forward`, if that comes from a file that may change. */
+  readonly currentForward?: (() => readonly HostPort[]) | undefined;
   /** Resolvers for specific domains, used instead of `forward`. Keys are lower case, without a trailing dot. */
   readonly stubDomains?: ReadonlyMap<string, readonly HostPort[]>;
   /** The longest time for which a forwarded response is cached, in seconds; 0 disables the cache. Default: 30. */
@@ -60,7 +62,7 @@ export interface RunningDns extends Component {
 /** Starts the DNS server. Resolves once it listens. Unless it shares its ports, that is before the informers have synced. */
 export async function start(options: DnsOptions, environment: Environment): Promise<RunningDns> {
   const { clock, random, logger, signal } = environment;
-  const { api, zone, addresses, forward, service, reusePort = false } = options;
+  const { api, zone, addresses, forward, currentForward, service, reusePort = false } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
   const registry = new Registry();
@@ -72,7 +74,8 @@ export async function start(options: DnsOptions, environment: Environment): Prom
     new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
   );
   const view = new ClusterCache(informers, logger);
-  const forwarder = forward.length === 0 ? undefined : new Forwarder(forward);
+  const forwarder =
+    forward.length === 0 && currentForward === undefined ? undefined : new Forwarder(currentForward ?? forward);
   const stubDomains = new Map(
     Array.from(options.stubDomains ?? [], ([domain, servers]) => [domain, new Forwarder(servers)]),
   );

@@ -1,5 +1,5 @@
 import assert from 'node:assert';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import packet from 'dns-packet';
 import { Registry } from 'prom-client';
@@ -256,4 +256,21 @@ await t.test('an IPv6 nameserver may have a zone', async (t) => {
   ]);
   for (const text of ['192.0.2.53%eth0', '192.0.2.53:53%eth0', 'fe80::1%'])
     await t.rejects(parse(text), /--forward/u, text);
+});
+
+await t.test('resolv.conf is read again, and its last servers stay while it is empty or missing', async (t) => {
+  const file = join(t.testdir(), 'resolv.conf');
+  writeFileSync(file, '');
+  const clock = new VirtualClock();
+  const values = parseFlags(flags, ['--master=http://127.0.0.1:1', `--forward=${file}`]);
+  const { currentForward } = await toOptions(values, { ...testEnvironment(), clock });
+  const serversAfter = async (change: () => void): Promise<unknown> => {
+    change();
+    await clock.advance(5000);
+    return currentForward?.().map(({ host }) => host);
+  };
+  t.same(await serversAfter(() => writeFileSync(file, 'nameserver 192.0.2.1\n')), ['192.0.2.1']);
+  t.same(await serversAfter(() => writeFileSync(file, 'nameserver 192.0.2.2\n')), ['192.0.2.2']);
+  t.same(await serversAfter(() => writeFileSync(file, '')), ['192.0.2.2']);
+  t.same(await serversAfter(() => rmSync(file)), ['192.0.2.2']);
 });
