@@ -142,6 +142,8 @@ await t.test('the supervisor takes scheduled backups, prunes them, and reports a
   const hasAccount = (name: string): boolean => readFileSync(join(dir, name)).includes('default/robot');
   await eventually(() => backups().some((name) => hasSecret(name) && hasAccount(name)), patiently);
   for (const name of members) await cluster.naru('kill', name);
+  const codeOf = async (...flags: readonly string[]) => (await cluster.naruResult('status', ...flags)).code;
+  t.same([await codeOf(), await codeOf('--check')], [0, 1], 'only --check fails for a store without quorum');
   await eventually(
     async () => /a backup failed \d+s ago: no store member is reachable/u.test(await status()),
     patiently,

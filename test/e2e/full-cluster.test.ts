@@ -26,8 +26,10 @@ await t.test('a cluster that starts above its budget says so, and drains and rol
   await cluster.kubectl('create', 'deployment', 'greedy', '--image=web:1', '--namespace=other');
   await rolledOut();
   t.match(await status(), /memory budget: objects use [\d.]+ of 3\.8 MiB/u);
+  t.equal((await cluster.naruResult('status', '--check')).code, 0);
   t.match(await restartAt(1.1), /warning: the cluster is full/u);
   t.match(await status(), /warning: the cluster is full/u);
+  t.equal((await cluster.naruResult('status', '--check')).code, 1);
 
   await cluster.kubectl('drain', 'node-1', '--timeout=60s');
   await t.resolves(eventually(async () => (await pods('spec.nodeName')) === 'node-2 node-2 node-2 node-2'));

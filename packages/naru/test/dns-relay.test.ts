@@ -13,7 +13,10 @@ await t.test('the DNS relay skips a resolver that is down, and limits the pendin
   await using udp = createSocket('udp4').bind(port, host);
   await using tcp = createServer((socket) => socket.end('over TCP')).listen(port, host);
   await Promise.all([once(udp, 'listening'), once(tcp, 'listening')]);
-  await using _relay = await relayDns({ host, port: relayPort }, { hosts: ['127.0.0.2', host], port, pendingMax: 1 });
+  await using _relay = await relayDns(
+    { host, port: relayPort },
+    { hosts: () => ['127.0.0.2', host], port, pendingMax: 1 },
+  );
   await using client = createSocket('udp4');
   const exchange = async (...queries: readonly string[]): Promise<string> => {
     for (const each of queries) client.send(each, relayPort, host);

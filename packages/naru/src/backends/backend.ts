@@ -86,7 +86,8 @@ export interface Backend {
   upgrade(request: { readonly force: boolean; readonly timeoutMs: number }): Outcome;
   reset(): Outcome;
   unit(action: 'install' | 'uninstall' | 'print', timeoutMs: number): Outcome;
-  status(): Outcome;
+  /** With `fails`, the exit status is 1 if the cluster has a fault. */
+  status(options: { readonly fails: boolean }): Outcome;
   logs(name: string, options: { readonly follows: boolean }): Outcome;
   kubeconfig(request: KubeconfigRequest): Outcome;
   dashboard(): Outcome;

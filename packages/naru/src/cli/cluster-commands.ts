@@ -207,7 +207,7 @@ passed on to the component.`,
 });
 
 export const statusCommand = command({
-  summary: 'Show the state of each process and store member',
+  summary: 'Show the state of each process and store member, and any faults',
   details: `The table goes to stdout; the causes of failures, warnings, the use of the memory budget, the number of machine failures that the cluster
 survives, the last backup and the earliest certificate expiry go to stderr.
 
@@ -223,8 +223,16 @@ States:
   not ready    A Compose node that responds, but is not Ready
   unknown      A Compose node that the API server does not report`,
   usage: 'naru status [flags]',
-  flags: dataDirFlag,
-  run: async ({ backend }) => await (await backend()).status(),
+  flags: {
+    ...dataDirFlag,
+    check: {
+      type: 'boolean',
+      default: false,
+      description:
+        'Exit with 1 if anything is at fault: a process, the store, a node, the disk or the network. Warnings do not count.',
+    },
+  },
+  run: async ({ values, backend }) => await (await backend()).status({ fails: values.check }),
 });
 
 const processNames = ({ name, compact }: ProcessSpec): readonly string[] =>

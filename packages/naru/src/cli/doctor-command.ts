@@ -2,10 +2,12 @@ import { messageOf, type FlagTable } from '@naru/component';
 import { allowPortCommand, findProxy, lowestBindablePort, nativeProxies } from '@naru/node';
 import { missingForDocker } from '../backends/docker/requirements.ts';
 import { invocation, unsupportedSystem } from '../base/installation.ts';
+import { describeFirewalls } from '../host/network/other-firewalls.ts';
 import { chooseRanges, describeOverlaps } from '../host/network/route-overlaps.ts';
 import { missingForEgress, missingRequirements, NOT_LINUX } from '../host/requirements.ts';
 import { missingForLimits } from '../host/rootless/rootless-options.ts';
 import { specOf } from '../spec/cluster-spec.ts';
+import { containerNetwork } from '../spec/container-network.ts';
 import { defaultOptions } from '../spec/options.ts';
 import { DNS_PORT } from '../spec/ports.ts';
 import { command, type Call } from './command.ts';
@@ -34,11 +36,12 @@ function processNotes(): readonly string[] {
   ];
 }
 
-/** How a new cluster would fit the host's routes. Without root, it adds none. */
-async function routeNotes(): Promise<readonly string[]> {
+/** How a new cluster would fit the host's routes and firewall. Without root, it depends on neither. */
+async function networkNotes(): Promise<readonly string[]> {
   if (process.getuid?.() !== 0) return [];
   const { options, notes } = await chooseRanges({ ...defaultOptions, runtime: 'containerd', dataDir: '/' });
-  return [...notes, ...(await describeOverlaps(specOf(options).nodes))].map((line) => line.trim());
+  const firewalls = await describeFirewalls(containerNetwork(options).hostInterface, ['input', 'forward']);
+  return [...notes, ...(await describeOverlaps(specOf(options).nodes)), ...firewalls].map((line) => line.trim());
 }
 
 async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagnosis> {
@@ -52,7 +55,7 @@ async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagn
   return {
     flags: `${flags} --egress`,
     missing,
-    notes: [(await missingForLimits(env)) ?? [], await routeNotes()].flat(),
+    notes: [(await missingForLimits(env)) ?? [], await networkNotes()].flat(),
   };
 }
 
@@ -61,7 +64,7 @@ async function doctor({ values: { runtime: chosen }, context }: Call<typeof doct
   const report = (name: string, { flags, missing, notes }: Diagnosis): boolean => {
     const isAvailable = missing.length === 0;
     context.print(`${name}: ${isAvailable ? `available (${invocation(context)} up ${flags})` : 'not available'}`);
-    for (const line of isAvailable ? notes : missing) context.print(`  - ${line}`);
+    for (const line of isAvailable ? notes : missing) context.print(`  - ${line.replaceAll('\n', '\n  ')}`);
     return isAvailable;
   };
   for (const runtime of runtimes.filter((each) => each === (chosen ?? each)))

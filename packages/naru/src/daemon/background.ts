@@ -84,7 +84,8 @@ export async function superviseInBackground(
     }
     return now;
   };
-  if (await showProgress(status, supervised, context)) return await client.status();
+  const ready = await showProgress(status, supervised, context);
+  if (ready !== undefined) return ready;
   if (!context.signal.aborted && (await supervised.keepsWaiting?.()) === true) return undefined;
   // Fall back to SIGTERM, because the control socket may not be listening yet.
   if (exit === undefined) await client.stopAndFollow(undefined, () => undefined).catch(() => child.kill('SIGTERM'));
@@ -122,9 +123,9 @@ async function startUnit(
       const willRetry = await unit.isActive().catch(() => false);
       throw new RefusedError(willRetry ? `${unit.name} failed to start; ${advice}` : failure.message);
     };
-    if (await showProgress(status, supervised, context)) return await client.status();
-    print(advice);
-    return undefined;
+    const ready = await showProgress(status, supervised, context);
+    if (ready === undefined) print(advice);
+    return ready;
   } finally {
     waiting.abort();
     await started;

@@ -104,7 +104,7 @@ export async function superviseCluster(
   };
   await using _namespaces = await prepareNamespaces(topology, logger, context.env);
   const { nodes } = topology;
-  await using _nodes = await openNodeHost(nodes, context).prepare();
+  await using host = await openNodeHost(nodes, context).prepare();
   using copies =
     nodes.kind === 'containerd' ? copyLoadedImages(imageStoresOf(nodes.network), context.print) : undefined;
   await using probe = await HealthProbe.open(topology);
@@ -129,7 +129,7 @@ export async function superviseCluster(
   if (agreement !== undefined) await follower.start(probe.store, (list) => agreement.noteList(list), stop.signal);
   const store = supervisedStore(follower, probe.store, storeCommands(topology, context));
   const supervised = { ...supervisedCluster(topology, timeoutMs, context), monitored: monitoredControlPlane(topology) };
-  return await supervise({ ...supervised, probe, logger, store, agreement, onReady }, context, stop);
+  return await supervise({ ...supervised, host, probe, logger, store, agreement, onReady }, context, stop);
 }
 
 /** Connects the supervisor to this machine's store members, as the list of machines changes; undefined if it has none. */

@@ -25,15 +25,20 @@ async function gatewayOf({ network, server }: JoinOptions, { print }: CommandCon
 /** A node that has credentials keeps running for as long as an outage of the API servers explains why it is not ready. */
 export function waitsOutOutage(
   tracker: ServerTracker,
+  probe: NodeProbe,
   options: JoinOptions,
   context: CommandContext,
 ): () => Promise<boolean> {
   const { dataDir, server, nodeName } = options;
   return async () => {
     const outage = await tracker.takeOutage();
-    if (outage === undefined) return false;
+    if (outage === undefined && (await probe.readyNodes()).length === 0) return false;
     const servers = new Set([server, ...(await knownServers(dataDir))]);
-    context.print(`no API server answered (${[...servers].join(', ')}): ${outage}`);
+    context.print(
+      outage === undefined
+        ? `the API server has not stored a heartbeat of ${nodeName}; its store may be full`
+        : `no API server answered (${[...servers].join(', ')}): ${outage}`,
+    );
     context.print(`${nodeName} keeps running and retrying. To stop it: ${commandLine('down', context)}`);
     return true;
   };
@@ -44,7 +49,7 @@ export async function superviseNode(machine: JoinedNode, timeoutMs: number, cont
   const { dataDir, server, nodeName } = options;
   const stop = new AbortController();
   addAbortListener(context.signal, () => stop.abort());
-  await using _node = await hostNodeHost(
+  await using host = await hostNodeHost(
     { ...nodes.node, gateway: await gatewayOf(options, context) },
     context,
   ).prepare();
@@ -52,12 +57,12 @@ export async function superviseNode(machine: JoinedNode, timeoutMs: number, cont
   const probe = new NodeProbe(machine, client);
   const logger = createLogger({ name: 'naru', level: 'warn' });
   await using tracker = new ServerTracker({ client, save: { dataDir, logger } });
-  const keepsWaiting = waitsOutOutage(tracker, options, context);
+  const keepsWaiting = waitsOutOutage(tracker, probe, options, context);
   const onReady = async (): Promise<undefined> => {
     const hint = ` Ctrl-C stops the node; \`${commandLine('join', context)}\` starts it again.`;
     context.print(`${nodeName} has joined ${server}.${isNotifying(context.env) ? '' : hint}`);
     return await Promise.resolve(undefined);
   };
   const monitored = monitoredWorker(machine);
-  return await supervise({ machine, timeoutMs, keepsWaiting, probe, monitored, logger, onReady }, context, stop);
+  return await supervise({ machine, timeoutMs, keepsWaiting, host, probe, monitored, logger, onReady }, context, stop);
 }

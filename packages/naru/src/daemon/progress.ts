@@ -52,25 +52,27 @@ const phaseOf = {
 export async function describeCauses(context: CommandContext): Promise<readonly string[]> {
   const { dataDir } = context;
   const full = await describeFullDisk(dataDir);
-  const causes = await new ControlClient(dataDir).diagnose();
-  return [...(full === undefined ? [] : [full]), ...causes].map((line) => withCommands(line, context));
+  const client = new ControlClient(dataDir);
+  const causes = await Promise.all([client.hostFaults(), client.diagnose()]);
+  return [full ?? [], ...causes].flat().map((line) => withCommands(line, context));
 }
 
 /**
  * Prints each completed startup phase, and the pending processes and the causes if a phase is slow.
- * @returns whether the cluster became ready before the timeout
+ * @returns the status of the ready cluster, with the seconds that these lines have counted; undefined after the timeout
  */
 export async function showProgress(
   status: () => Promise<ClusterStatus>,
   { machine: { processes }, timeoutMs, noQuorumAdvice, keepsWaiting }: Supervised,
   context: CommandContext,
-): Promise<boolean> {
+): Promise<ClusterStatus | undefined> {
   const { print, signal } = context;
   let lastCause: string | undefined;
   const isRejected = ({ role, exit, restarts, state }: ClusterStatus['processes'][number]): boolean =>
     role !== 'kv' && state === 'exited' && exit === USAGE_EXIT && restarts >= REJECTIONS_MAX;
   const started = performance.now();
-  const seconds = (): string => `${((performance.now() - started) / 1000).toFixed(1)} s`;
+  let elapsed = 0;
+  const seconds = (): string => `${elapsed.toFixed(1)} s`;
   const waiting = [...new Set(Object.values(phaseOf))]
     .map((what) => ({ what, all: processes.filter(({ role }) => phaseOf[role] === what) }))
     .filter(({ all }) => all.length > 0);
@@ -81,6 +83,7 @@ export async function showProgress(
   };
   while (performance.now() - started < (timeoutMs || Infinity) && !signal.aborted) {
     const now = await status();
+    elapsed = (performance.now() - started) / 1000;
     const running = new Set(now.processes.filter(({ state }) => state === 'running').map(({ name }) => name));
     // The list is empty until a detached supervisor answers.
     const isRemoved = (name: string): boolean =>
@@ -100,24 +103,25 @@ export async function showProgress(
       if (performance.now() - saidAt > REPORT_PENDING_AFTER_MS) {
         say(`  waiting for ${shortList(missing) || 'nodes to be Ready'} (${seconds()})`);
         const [cause] = await describeCauses(context);
-        if (cause !== undefined && cause !== lastCause) say(`    ${cause}`);
+        if (cause !== undefined && cause !== lastCause) say(cause.replaceAll(/^/gmu, '    '));
         lastCause = cause;
       }
       break;
     }
-    if (now.ready) return true;
+    if (now.ready) return { ...now, readySeconds: elapsed };
     if (Number.isFinite(timeoutMs || Infinity) && keepsWaiting === undefined && now.processes.some(isRejected)) break;
     await delay(PROGRESS_POLL_MS, undefined, { signal }).catch(() => undefined);
   }
-  if (signal.aborted) return false;
+  if (signal.aborted) return undefined;
+  elapsed = (performance.now() - started) / 1000;
   const missing = (await status()).processes.filter(({ state }) => state !== 'running');
   print(`not ready after ${seconds()}: ${shortList(missing.map(({ name }) => name)) || 'nodes'}`);
-  for (const line of await describeCauses(context)) print(`  ${line}`);
+  for (const line of await describeCauses(context)) print(line.replaceAll(/^/gmu, '  '));
   const members = processes.filter(({ role }) => role === 'kv').length;
   const failed = missing.filter(
     ({ role, state, exit }) => role === 'kv' && (state === 'waiting' || exit !== undefined),
   );
   if (noQuorumAdvice !== undefined && failed.length > 0 && members - failed.length < quorumOf(members))
     print(noQuorumAdvice);
-  return false;
+  return undefined;
 }

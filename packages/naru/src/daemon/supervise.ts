@@ -7,6 +7,7 @@ import { commandFile } from '../base/installation.ts';
 import { diskBackedDir, memoryLimitBytes } from '../base/machine-memory.ts';
 import { followStopLimits, SECOND_CTRL_C } from '../base/stop-signals.ts';
 import { withCommands, type CommandContext } from '../base/terminal.ts';
+import type { PreparedHost } from '../host/node-host.ts';
 import { notifyReady } from '../host/systemd/notify.ts';
 import type { MachineAgreement } from '../membership/control-plane/machine-agreement.ts';
 import { componentCommand, componentEnvironment } from '../process/component-command.ts';
@@ -17,6 +18,7 @@ import type { MachineSpec } from '../spec/cluster-spec.ts';
 import { files, optionsFiles } from '../spec/data-dir-layout.ts';
 import { budgetArgs, memoryBudgetBytes } from '../spec/memory-budget.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
+import { diskBytesOf, diskThresholdArgs } from '../state/disk-space.ts';
 import { kindOf } from '../state/saved-options.ts';
 import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
 import { ControlServer, type ReadyServices } from '../supervisor/control-server.ts';
@@ -43,6 +45,8 @@ interface SupervisedHere extends Supervised {
   readonly probe: Probe;
   readonly monitored: MonitoredMachine;
   readonly logger: Logger;
+  /** Undefined if the nodes need nothing from the host. */
+  readonly host: PreparedHost | undefined;
   /** Set if the cluster uses the built-in store. */
   readonly store?: SupervisedStore | undefined;
   /** Set if the control plane may have other machines. */
@@ -67,7 +71,10 @@ async function newSupervisor(
     dataDir,
     processes,
     extraConfig: options.extraConfig,
-    startArgs: (spec) => budgetArgs(spec, memoryBudgetBytes(processes, memoryLimitBytes()), diskBackedDir(dataDir)),
+    startArgs: (spec) => [
+      ...budgetArgs(spec, memoryBudgetBytes(processes, memoryLimitBytes()), diskBackedDir(dataDir)),
+      ...diskThresholdArgs(spec, diskBytesOf(dataDir)),
+    ],
     print,
   });
   followStopLimits(context, (graceMs) => supervisor.shortenStop(graceMs));
@@ -86,7 +93,13 @@ export async function supervise(
     (spec.role === 'apiserver' ? agreement : store)?.prepare(spec);
   const supervisor = await newSupervisor({ machine, logger, prepare }, context);
   // The control server outlives the processes, because `naru down` uses it to follow and shorten the shutdown.
-  await using control = new ControlServer({ supervisor, dataDir, env: context.env, onStop: () => stop.abort() });
+  await using control = new ControlServer({
+    supervisor,
+    dataDir,
+    env: context.env,
+    hostFaults: options.host?.faults,
+    onStop: () => stop.abort(),
+  });
   await using _processes = supervisor;
   const self = {
     program: [process.execPath, commandFile],
@@ -97,6 +110,7 @@ export async function supervise(
   const hasPods = adopted.length > 0 || isAfterHandover(context.env);
   if (adopted.length > 0) print(`adopting ${adopted.length} running processes`);
   await supervisor.processes.adopt(adopted);
+  supervisor.readiness.hasAdopted = hasPods;
   const status = await serve(hasPods ? withoutFailure(options) : options, {
     supervisor,
     control,
@@ -168,11 +182,12 @@ async function serve(options: SupervisedHere, parts: Parts): Promise<number> {
     supervisor.hasLostDataDir = true;
     stop.abort();
   });
+  const notify = (text: string): void => {
+    print(text);
+    supervisor.addNotice(text);
+  };
   await using keeper = store?.keeper({
-    print: (text) => {
-      print(text);
-      if (!supervisor.status().ready) supervisor.addNotice(text);
-    },
+    print: (text) => (supervisor.status().ready ? print(text) : notify(text)),
     restart: async (name) => await supervisor.control.restart(name),
     remove: async (name) => await supervisor.processes.remove(name),
   });
@@ -193,11 +208,13 @@ async function serve(options: SupervisedHere, parts: Parts): Promise<number> {
   control.setServices('starting');
   await control.start();
   const { signal } = stop;
-  let ready = false;
+  let ready: ClusterStatus | undefined;
   do ready = await showProgress(() => Promise.resolve(supervisor.status()), options, { ...context, signal });
   while (!ready && !signal.aborted && (await options.keepsWaiting?.()) === true);
   if (!ready && !signal.aborted) return 1;
-  await using services = ready ? await onReady(supervisor.status(), supervisor) : undefined;
+  // A closed firewall may let the nodes start, but not their pods' traffic pass.
+  for (const text of (ready && (await options.host?.faults())) ?? []) notify(`warning: ${text}`);
+  await using services = ready && (await onReady(ready, supervisor));
   control.setServices(services);
   collectStartupGarbage();
   const notifyError = ready ? await notifyReady(context.env) : undefined;

@@ -6,20 +6,28 @@ import { containerNetwork, type ContainerNetwork } from '../spec/container-netwo
 import { containerdSocket } from '../spec/host-runtime.ts';
 import { withDirectories } from '../spec/node-directories.ts';
 import { portOffsets } from '../spec/ports.ts';
+import { lastGoodOptions } from '../state/saved-options.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
 import { containerdImages } from './containerd/containerd-images.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
+import { setUpHost } from './host-keeper.ts';
 import type { ImageStore } from './images/image-store.ts';
 import { claimedRanges, claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
 import { serviceRanges } from './network/addresses.ts';
 import { relayDns } from './network/dns-relay.ts';
 import { setSysctl } from './network/kernel-settings.ts';
-import { createNetwork, removeNetwork } from './network/machine-network.ts';
+import {
+  createNamespaces,
+  diagnoseNetwork,
+  hostParts,
+  removeNetwork,
+  type ExternalAccess,
+} from './network/machine-network.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
-import { releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
+import { keepHost, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
 import { relayLoopback } from './registries/loopback-relay.ts';
 import { loopbackPorts } from './registries/registry-hosts.ts';
-import { missingRequirements, refuseMissing } from './requirements.ts';
+import { missingAsRoot, missingRequirements, refuseMissing } from './requirements.ts';
 import { clusterRoot } from './rootless/namespace-processes.ts';
 
 /** @param root the cluster's root directory, if it has a mount namespace of its own */
@@ -37,7 +45,7 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
   const removeAll = async (): Promise<void> => {
     await killStrayContainers(network);
     await markRoutesOfEarlierRelease();
-    await removeNetwork(containerNetwork({ ...options, ...claimedRanges(network.runFolder) }));
+    await removeNetwork(containerNetwork({ ...options, ...claimedRanges(network.runFolder) }), portBase);
     await removeRunDir(claimant, network.cgroup);
   };
   return {
@@ -54,13 +62,21 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
       if (options.launcher !== undefined && options.ipFamily !== undefined)
         await setSysctl('net.ipv6.conf.all.disable_ipv6', network.runFolder, '0');
       const dnsPort = portBase + portOffsets.clusterDns;
-      await createNetwork(network, {
-        dnsPort,
+      let isJoinable = options.joinable === true;
+      const access: ExternalAccess = {
+        portBase,
+        sharesFirewall: rootless === undefined && options.launcher === undefined,
         hasEgress: options.egress === true,
         needsDefaultRoute: cni === 'none',
-        machines: options.joinable === true ? listen : undefined,
+        async machines() {
+          isJoinable ||= listen !== undefined && (await lastGoodOptions(dataDir))?.joinable === true;
+          return isJoinable ? listen : undefined;
+        },
         poolHost: options.loadBalancerPool === undefined ? undefined : listen,
-      });
+      };
+      await createNamespaces(network, access);
+      const parts = hostParts(network, access);
+      await setUpHost(parts);
       if (options.egress === true && isDisabled('cluster-dns', options))
         for (const { hostAddress: host } of network.links) resources.use(await relayDns({ host, port: dnsPort }));
       const nodes = network.nodes.map((node, i) => withDirectories(node, i + 1, options));
@@ -68,7 +84,8 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
       resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));
       const disableCgroup = rootless?.cgroups === 'none';
       resources.use(await ContainerRuntimes.prepare(nodes, { plugins, cni, registries, disableCgroup, print }));
-      return resources.move();
+      const diagnose = async () => [...missingAsRoot(env), ...(await diagnoseNetwork(network, access))];
+      return keepHost(resources, { parts, diagnose }, print);
     },
     release: async () => await releaseResources(claimant, removeAll),
     async imageStores() {

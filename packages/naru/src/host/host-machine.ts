@@ -2,58 +2,104 @@
  * Sets up and releases the host resources of a node that runs directly in the host's network namespace: a joined node, or the node
  * of `naru up --container-runtime-endpoint`.
  */
+import { existsSync } from 'node:fs';
 import { familyOf, formatCidr, hostCidrOf, splitDualStack } from '@naru/api';
-import { removeRoutes, runProgram, setRoute } from '@naru/node';
+import { removeRoutes, runProgram } from '@naru/node';
 import type { HostContext } from '../base/terminal.ts';
 import { componentCommand } from '../process/component-command.ts';
 import { listRanges } from '../spec/address-ranges.ts';
 import { nodeIpsOf, type ClusterNetwork, type HostNode } from '../spec/host-node.ts';
 import { containerdSocket } from '../spec/host-runtime.ts';
 import type { AddressRanges } from '../spec/options.ts';
+import { KUBELET_PORT } from '../spec/ports.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
 import { containerdImages } from './containerd/containerd-images.ts';
+import { restorePodRules } from './containerd/pod-rules.ts';
 import { removeSourceAddressFilter } from './containerd/source-address-filter.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
+import { setUpHost, type HostParts } from './host-keeper.ts';
 import { claimedRanges, claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
-import { addHostAddresses, serviceRanges, withAddressOfFamily } from './network/addresses.ts';
+import {
+  addRoutes,
+  readInterface,
+  serviceRanges,
+  serviceRoutes,
+  setUpInterface,
+  withAddressOfFamily,
+} from './network/addresses.ts';
 import { addRules, iptablesOf, removeRules, rulesIn, type Rule } from './network/firewall.ts';
 import { enableForwarding, restoreSysctls, setSysctl } from './network/kernel-settings.ts';
+import { describeFirewalls } from './network/other-firewalls.ts';
+import { controlPlanePorts, inputRules } from './network/own-ports.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
-import { releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
+import { keepHost, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
 import { imageStoreOf, prepareHostRuntime } from './remote-runtime/node-resources.ts';
-
-const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
+import { missingAsRoot, missingForHostRuntime } from './requirements.ts';
 
 /**
- * Accepts forwarded pod traffic, and masquerades it when it leaves the pod CIDR, since outside hosts have no route to pod IPs.
+ * Accepts forwarded pod traffic, and masquerades it when it leaves the pod CIDR, since outside hosts have no route to pod IPs. Pods
+ * may also reach the kubelet and the control plane on this host.
  */
-function rulesOf(bridge: string, network: AddressRanges & Pick<ClusterNetwork, 'cni'>): readonly Rule[] {
+function rulesOf(
+  { bridge, portBase }: HostNode,
+  network: AddressRanges & Pick<ClusterNetwork, 'cni'>,
+): readonly Rule[] {
   if (network.cni === 'none') return [];
-  return splitDualStack(network.podCidr).flatMap((podCidr) =>
-    rulesIn(familyOf(podCidr), [
+  const ports = [`${KUBELET_PORT}/tcp`, ...(portBase === undefined ? [] : controlPlanePorts(portBase))];
+  return splitDualStack(network.podCidr).flatMap((podCidr) => [
+    ...inputRules(familyOf(podCidr), bridge, ports),
+    ...rulesIn(familyOf(podCidr), [
       `FORWARD -i ${bridge} -j ACCEPT`,
       `FORWARD -o ${bridge} -j ACCEPT`,
+      // A NodePort's traffic for a pod on another machine does not cross the bridge.
+      `FORWARD -d ${podCidr} -m conntrack --ctstate DNAT -j ACCEPT`,
+      `FORWARD -s ${podCidr} -m conntrack --ctstate DNAT -j ACCEPT`,
       `POSTROUTING -t nat -s ${podCidr} ! -d ${podCidr} ! -o ${bridge} -j MASQUERADE`,
     ]),
-  );
+  ]);
 }
 
-async function prepareNetwork(node: HostNode): Promise<void> {
-  const { runFolder, localInterface, gateway } = node;
+function hostParts(node: HostNode): HostParts {
+  const { runFolder, localInterface, gateway, bridge } = node;
   const { network } = node.options;
-  for (const cidr of splitDualStack(network.podCidr)) await enableForwarding(familyOf(cidr), runFolder);
-  await runProgram('modprobe', ['br_netfilter']).catch(() => undefined);
-  // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT reversed.
-  await setSysctl(BRIDGED, runFolder);
-  // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
-  await setSysctl('net.bridge.bridge-nf-call-ip6tables', runFolder);
-  if (localInterface !== undefined) await createInterface(localInterface);
-  for (const [cidr, via] of withAddressOfFamily(splitDualStack(network.nodeCidr), splitDualStack(gateway)))
-    await setRoute({ cidr, via });
-  // Route the Service ranges locally, so that packets for them never leave the host.
-  for (const [cidr, src] of withAddressOfFamily(serviceRanges(network), splitDualStack(nodeIpsOf(node.options))))
-    await setRoute({ cidr, src });
-  await addRules(rulesOf(node.bridge, network), node.bridge);
+  return {
+    async sysctls() {
+      const written: boolean[] = [];
+      for (const cidr of splitDualStack(network.podCidr))
+        written.push(await enableForwarding(familyOf(cidr), runFolder));
+      if (!existsSync('/proc/sys/net/bridge')) await runProgram('modprobe', ['br_netfilter']).catch(() => undefined);
+      // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT reversed.
+      written.push(await setSysctl('net.bridge.bridge-nf-call-iptables', runFolder));
+      // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
+      written.push(await setSysctl('net.bridge.bridge-nf-call-ip6tables', runFolder));
+      return written.includes(true);
+    },
+    interface: async () =>
+      localInterface !== undefined &&
+      (await setUpInterface({
+        ...localInterface,
+        // A bridge without ports, because not every kernel has the dummy driver.
+        create: async () => await runProgram('ip', ['link', 'add', localInterface.name, 'type', 'bridge']),
+        toCidr: (address) => hostCidrOf(address),
+      })),
+    async routes() {
+      const toNodes = withAddressOfFamily(splitDualStack(network.nodeCidr), splitDualStack(gateway));
+      const own = splitDualStack(nodeIpsOf(node.options));
+      return await addRoutes([...toNodes.map(([cidr, via]) => ({ cidr, via })), ...serviceRoutes(network, own)]);
+    },
+    'firewall rules': async () => await addRules(rulesOf(node, network), bridge),
+  };
+}
+
+async function diagnose({ bridge, portBase, options }: HostNode, env: NodeJS.ProcessEnv): Promise<readonly string[]> {
+  const missing = options.hostRuntime === undefined ? missingAsRoot(env) : missingForHostRuntime(env);
+  if (options.network.cni === 'none') return missing;
+  const isDown = (await readInterface(bridge))?.isUp === false;
+  return [
+    ...missing,
+    ...(isDown ? [`the pods' bridge ${bridge} is down. To bring it up: sudo ip link set ${bridge} up`] : []),
+    ...(await describeFirewalls(bridge, portBase === undefined ? ['forward'] : ['input', 'forward'], { isNode: true })),
+  ];
 }
 
 export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeHost {
@@ -75,13 +121,20 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
       const remove = await remover();
       if (ownsMachine(claimant)) await markRoutesOfEarlierRelease(node);
       await claimMachine(claimant, remove);
-      await prepareNetwork(node);
+      const parts = hostParts(node);
+      await setUpHost(parts);
       if (hostRuntime !== undefined) await prepareHostRuntime(hostRuntime, node, print);
       const runtimes = plugins && (await ContainerRuntimes.prepare([node], { plugins, cni, registries, print }));
       // Only now: a failure above must not kill the pods that an earlier supervisor has left running.
       const resources = releasedAtExit(claimant, remove);
       if (runtimes) resources.use(runtimes);
-      return resources;
+      const ofPods =
+        runtimes && cni !== 'none' ? { 'rules for running pods': async () => await restorePodRules(node) } : {};
+      return keepHost(
+        resources,
+        { parts: { ...parts, ...ofPods }, diagnose: async () => await diagnose(node, env) },
+        print,
+      );
     },
     release: async () => await releaseResources(claimant, await remover()),
     async imageStores() {
@@ -90,15 +143,6 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
       return await Promise.resolve([containerdImages(name, containerdSocket(runFolder))]);
     },
   };
-}
-
-/** Creates a bridge without ports, because not every kernel has the dummy driver. */
-async function createInterface({ name, links }: NonNullable<HostNode['localInterface']>): Promise<void> {
-  await runProgram('ip', ['link', 'show', name]).catch(
-    async () => await runProgram('ip', ['link', 'add', name, 'type', 'bridge']),
-  );
-  for (const args of links.flatMap((link) => addHostAddresses(link, name, hostCidrOf))) await runProgram('ip', args);
-  await runProgram('ip', ['link', 'set', name, 'up']);
 }
 
 async function markRoutesOfEarlierRelease(node: HostNode): Promise<void> {
@@ -115,7 +159,7 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
   await markRoutesOfEarlierRelease(node);
   const podCidrs = splitDualStack(network.podCidr);
   for (const { cidr } of listRanges(network)) await removeRoutes(formatCidr(cidr));
-  await removeRules(rulesOf(bridge, network), bridge);
+  await removeRules(rulesOf(node, network), bridge);
   const [program = '', ...first] = kubeProxy;
   await runProgram(program, [...first, '--cleanup']).catch(ignore);
   await runProgram('ip', ['link', 'del', bridge]).catch(ignore);

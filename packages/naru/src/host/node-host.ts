@@ -1,14 +1,18 @@
 /** The host resources that the nodes of a data directory need. */
 import { removeCgroupOrSlice, removeTree, restorePropagation, unmountTree } from '@naru/node';
 import { findLeftovers } from '../process/process-table.ts';
+import { HostKeeper, type HostState } from './host-keeper.ts';
 import type { ImageStore } from './images/image-store.ts';
 import { ownedMachine, ownsMachine, type Claimant } from './machine-claim.ts';
+
+/** The resources of running nodes, which stay set up until disposal. */
+export type PreparedHost = AsyncDisposable & Pick<HostKeeper, 'faults'>;
 
 export interface NodeHost {
   /** @throws UsageError if the host does not meet the requirements; RefusedError if another data directory owns the resources */
   check(): void;
   /** Sets up the network and the runtimes. Disposal releases them, unless a supervisor that failed to take over has left processes. */
-  prepare(): Promise<AsyncDisposable | undefined>;
+  prepare(): Promise<PreparedHost | undefined>;
   /**
    * Removes the containers, network, cgroups and run directory, but keeps the images. Does nothing if another data directory owns them.
    * @returns whether there was something to remove
@@ -25,6 +29,17 @@ export function releasedAtExit(claimant: Claimant, removeAll: () => Promise<void
     if ((await findLeftovers(claimant.dataDir)).length === 0) await releaseResources(claimant, removeAll);
   });
   return resources;
+}
+
+/** Takes over the resources, and keeps the host's state until they are released. */
+export function keepHost(
+  resources: AsyncDisposableStack,
+  state: HostState,
+  print: (line: string) => void,
+): PreparedHost {
+  const keeper = resources.use(new HostKeeper(state, print));
+  const owned = resources.move();
+  return { faults: async () => await keeper.faults(), [Symbol.asyncDispose]: async () => await owned.disposeAsync() };
 }
 
 export async function releaseResources(claimant: Claimant, removeAll: () => Promise<void>): Promise<boolean> {

@@ -37,10 +37,12 @@ async function listenError({ host, port }: Listener): Promise<string | undefined
   });
 }
 
+export const hasAddress = async (host: string): Promise<boolean> =>
+  (await listenError({ host, port: 0 })) !== 'EADDRNOTAVAIL';
+
 /** @throws RefusedError if the host does not have the address that `flag` has set */
 export async function requireAddress(flag: 'listen' | 'node-ip', address: string | undefined): Promise<void> {
-  if (address === undefined || (await listenError({ host: address, port: 0 })) !== 'EADDRNOTAVAIL') return;
-  throw missingAddress(flag, address);
+  if (address !== undefined && !(await hasAddress(address))) throw missingAddress(flag, address);
 }
 
 export function missingAddress(flag: 'listen' | 'node-ip', address: string): RefusedError {

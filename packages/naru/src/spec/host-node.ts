@@ -28,6 +28,8 @@ export interface HostNode {
   readonly cgroup: string;
   /** The addresses of the control-plane host, which is the gateway to its container nodes, as a dual-stack list. */
   readonly gateway?: string | undefined;
+  /** Set if the host also runs a control plane. */
+  readonly portBase?: number;
   /** On the control plane's host: an interface to create for the addresses of the node and the ingress. */
   readonly localInterface?: { readonly name: string; readonly links: readonly Link[] };
 }
@@ -57,7 +59,7 @@ export const resourcesOf = (name: string): Pick<HostNode, 'name' | 'bridge' | 'r
  * it survives a change of the host's network.
  */
 export function describeHostNode(options: ClusterOptions): LocalHostNode {
-  const { dataDir, hostRuntime, registries, machine, listenIpv6 } = options;
+  const { dataDir, portBase, hostRuntime, registries, machine, listenIpv6 } = options;
   const own = containerNetwork({ ...options, nodes: 0 });
   const { hostInterface, hostAddress, links, runFolder, cgroup } = own;
   const network = { ...sharedNetwork(own), ...(options.cni && { cni: options.cni }) };
@@ -67,6 +69,7 @@ export function describeHostNode(options: ClusterOptions): LocalHostNode {
       containerdDir: join(dataDir, 'containerd-1'),
       // A machine that has replaced the first one may have its address.
       gateway: splitDualStack(machine.nodeGateway).includes(machine.address) ? undefined : machine.nodeGateway,
+      portBase,
       ...resourcesOf(machine.name),
     };
   const nodeIpv6 = links.find(({ family }) => family === 'IPv6')?.hostAddress;
@@ -77,6 +80,7 @@ export function describeHostNode(options: ClusterOptions): LocalHostNode {
     containerdDir: join(dataDir, 'containerd'),
     runFolder,
     cgroup,
+    portBase,
     localInterface: { name: hostInterface, links },
   };
 }

@@ -68,7 +68,7 @@ export interface Topology extends Placement, StoreEndpoints {
 export const nodeLabels = (i: number): readonly string[] =>
   Object.entries(nodeTopology(i)).map((label) => label.join('='));
 
-/** Developer machines often have nearly full disks and remain usable, so only memory pressure evicts pods. */
+/** Replaces the kubelet's defaults, which a developer's nearly full disk would meet. `diskThresholdArgs` adds to it. */
 export const EVICTION_HARD = 'memory.available<100Mi';
 
 /** Describes the cluster of `naru up`. */

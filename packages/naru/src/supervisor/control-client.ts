@@ -36,6 +36,11 @@ export class ControlClient {
     return (await this.#call('GET', '/diagnosis').catch(() => [])) as readonly string[];
   }
 
+  /** See `HostKeeper.faults`. Empty if the supervisor is of an earlier release. */
+  async hostFaults(): Promise<readonly string[]> {
+    return (await this.#call('GET', '/host').catch(() => [])) as readonly string[];
+  }
+
   /** @throws RefusedError if the supervisor is shutting down */
   async refuseWhileStopping(): Promise<void> {
     const status = await this.status().catch(() => undefined);

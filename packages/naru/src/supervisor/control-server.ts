@@ -51,6 +51,8 @@ export class ControlServer implements AsyncDisposable {
   constructor(options: {
     readonly supervisor: Supervisor;
     readonly dataDir: string;
+    /** Describes what is wrong with the host. */
+    readonly hostFaults?: (() => Promise<readonly string[]>) | undefined;
     /** Called when a client asks to stop the cluster. */
     readonly onStop: () => void;
     /** The environment of the supervisor's successor. */
@@ -71,6 +73,7 @@ export class ControlServer implements AsyncDisposable {
       return services === undefined ? status : { ...status, dashboardUrl: services.dashboardUrl };
     });
     this.#app.get('/diagnosis', async () => await supervisor.readiness.diagnose());
+    this.#app.get('/host', async () => (await options.hostFaults?.()) ?? []);
     this.#app.post<{ Querystring: { graceMs?: string; follow?: string } }>('/stop', async ({ query }, reply) => {
       if (query.graceMs !== undefined) {
         if (!/^\d{1,15}$/u.test(query.graceMs)) return await reply.code(400).send({ message: 'invalid graceMs' });

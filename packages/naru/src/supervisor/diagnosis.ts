@@ -50,6 +50,11 @@ function rankOf(own: ProcessStatus, root: ProcessStatus): number {
   return own === root ? 1 : 2;
 }
 
+const OOM_NOTICE = 'memory ran out:';
+
+/** Whether a line is that of `describeOomKills`, which stays after the processes have recovered. */
+export const isOomNotice = (line: string): boolean => line.startsWith(OOM_NOTICE);
+
 /** A line about the processes that the kernel has killed for lack of memory, if there are any. */
 export function describeOomKills(all: readonly ProcessStatus[], limitBytes: number): readonly string[] {
   const last = all
@@ -60,7 +65,7 @@ export function describeOomKills(all: readonly ProcessStatus[], limitBytes: numb
   const victims = all.filter(({ oomKilledAt }) => oomKilledAt !== undefined);
   const names = new Set(victims.map(({ name, compact }) => (compact === true ? `the ${COMPACT} process` : name)));
   return [
-    `memory ran out: the kernel killed ${listNames([...names])}, most recently at ${last}. The limit is ${Math.floor(limitBytes / 2 ** 20)} MiB. ${memoryAdvice(all)}`,
+    `${OOM_NOTICE} the kernel killed ${listNames([...names])}, most recently at ${last}. The limit is ${Math.floor(limitBytes / 2 ** 20)} MiB. ${memoryAdvice(all)}`,
   ];
 }
 

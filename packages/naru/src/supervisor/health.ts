@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect, type NetConnectOpts } from 'node:net';
-import { findCondition, wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
+import { findCondition, parseTime, wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
 import {
   clientTlsOptions,
   messageOf,
@@ -15,6 +15,7 @@ import type { ProcessSpec } from '../spec/process-spec.ts';
 import { storeMembersOf, watchCredentials, type ClusterEndpoints } from '../store/cluster-access.ts';
 import { StoreAdmin } from '../store/store-admin.ts';
 import type { StoreStatus } from '../store/store-status.ts';
+import type { HeartbeatCheck } from './readiness.ts';
 
 const HEALTH_TIMEOUT_MS = 2_000;
 
@@ -95,8 +96,7 @@ export class HealthProbe implements AsyncDisposable {
   }
 
   async #nodes(): Promise<readonly Stored<NodeObject>[]> {
-    const text = await this.#get('nodes').catch(() => undefined);
-    return text === undefined ? [] : (JSON.parse(text) as { readonly items: readonly Stored<NodeObject>[] }).items;
+    return await this.listNodes().catch(() => []);
   }
 
   /** Whether the default ServiceAccount exists. Admission rejects pods until a controller has created it. */
@@ -105,26 +105,38 @@ export class HealthProbe implements AsyncDisposable {
   }
 
   /** The names of the nodes that have started; empty until the cluster admits pods. */
-  async readyNodes(): Promise<string[]> {
-    const ready = (await this.#nodes())
-      .filter((each) => hasStarted(each, this.#endpoints.options?.cni))
-      .map(({ metadata }) => metadata.name);
-    return (await this.admitsPods()) ? ready : [];
+  async readyNodes(isCurrent?: HeartbeatCheck): Promise<string[]> {
+    const started = (await this.#nodes()).filter((each) => hasStarted(each, this.#endpoints.options?.cni));
+    const current = started.filter((each) => hasHeartbeat(each, isCurrent));
+    // A store with an alarm takes no heartbeat, and the cluster must start so that the user can clear it.
+    const hasAlarm =
+      current.length < started.length && (await this.storeStatus()).some(({ alarms }) => alarms.length > 0);
+    return (await this.admitsPods()) ? (hasAlarm ? started : current).map(({ metadata }) => metadata.name) : [];
+  }
+
+  /** @throws Error if the API server does not answer */
+  async listNodes(): Promise<readonly Stored<NodeObject>[]> {
+    return (JSON.parse(await this.#get('nodes')) as { readonly items: readonly Stored<NodeObject>[] }).items;
+  }
+
+  /** Why the API server cannot reach a node's kubelet; undefined if it can. */
+  async whyUnreachable(node: NodeObject): Promise<string | undefined> {
+    const failure = await this.#get(`nodes/${node.metadata.name}/proxy/healthz`).then(() => undefined, messageOf);
+    return failure && `cannot reach its kubelet at ${internalIpOf(node)}: ${failure}`;
   }
 
   /** A Ready condition may date from before the cluster was stopped, so each kubelet must also answer through the API server. */
   async nodeStates(): Promise<readonly NodeState[]> {
     const nodes = await this.#nodes();
-    const addresses = nodes.map(({ status }) => status?.addresses?.find(({ type }) => type === 'InternalIP')?.address);
+    const addresses = nodes.map(internalIpOf);
     return await Promise.all(
       nodes.map(async (node, i): Promise<NodeState> => {
         const { name } = node.metadata;
         // After a restart, a node's last address may belong to another node.
         const isUnique = addresses.filter((each) => each === addresses[i]).length === 1;
         if (!isUnique) return { name, state: 'unavailable', reason: 'another node has its address' };
-        const failure = await this.#get(`nodes/${name}/proxy/healthz`).then(() => undefined, messageOf);
-        if (failure !== undefined)
-          return { name, state: 'unavailable', reason: `cannot reach its kubelet at ${addresses[i]}: ${failure}` };
+        const failure = await this.whyUnreachable(node);
+        if (failure !== undefined) return { name, state: 'unavailable', reason: failure };
         if (awaitsNetworkPlugin(node, this.#endpoints.options?.cni)) return { name, state: 'no network plugin' };
         const reason = whyNotReady(node);
         return reason === undefined ? { name, state: 'running' } : { name, state: 'not ready', reason };
@@ -200,6 +212,9 @@ export async function acceptsConnections(address: NetConnectOpts): Promise<boole
 
 const notReadyTaints: readonly string[] = [wellKnownTaints.notReady, wellKnownTaints.unreachable];
 
+const internalIpOf = ({ status }: NodeObject): string | undefined =>
+  status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
+
 const isReady = ({ status }: NodeObject): boolean =>
   status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') === true;
 
@@ -223,3 +238,6 @@ const awaitsNetworkPlugin = ({ status }: NodeObject, cni: ClusterOptions['cni'])
 /** Whether a node is Ready, or lacks only the network plugin that the user has chosen to install. */
 export const hasStarted = (node: NodeObject, cni: ClusterOptions['cni']): boolean =>
   isReady(node) || awaitsNetworkPlugin(node, cni);
+
+export const hasHeartbeat = ({ status }: NodeObject, isCurrent: HeartbeatCheck | undefined): boolean =>
+  isCurrent?.(parseTime(findCondition(status?.conditions, 'Ready')?.lastHeartbeatTime)) ?? true;

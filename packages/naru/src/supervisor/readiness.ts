@@ -1,5 +1,6 @@
 /** Follows the start of a machine's processes and nodes, and finds out why they are not ready. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { systemClock, type Clock } from '@naru/component';
 import { memoryLimitBytes } from '../base/machine-memory.ts';
 import type { ManagedProcess } from '../process/managed-process.ts';
 import { settingName } from '../spec/extra-config.ts';
@@ -8,14 +9,26 @@ import { quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { describeOomKills, explain, USAGE_EXIT, type Finding } from './diagnosis.ts';
 import type { ProcessSet } from './process-set.ts';
 
+export type HeartbeatCheck = (timeMs: number) => boolean;
+
+/** Accepts the heartbeats from now on. They are in whole seconds, and the clock may be set meanwhile, as it often is after a boot. */
+export function heartbeatsFromNow(clock: Pick<Clock, 'now' | 'monotonic'> = systemClock): HeartbeatCheck {
+  const [startMs, since] = [clock.now(), clock.monotonic()];
+  return (timeMs) => {
+    const elapsedMs = clock.monotonic() - since;
+    const starts = [startMs, clock.now() - elapsedMs];
+    return starts.some((from) => timeMs > from - 1000 && timeMs <= from + elapsedMs + 1000);
+  };
+}
+
 /** The health checks that the supervisor runs. */
 export interface Probe {
   /** With a `pid`, the answer of another process on the same port does not count. */
   isHealthy(spec: ProcessSpec, pid?: number): Promise<boolean>;
   /** Undefined if the process is healthy. */
   whyUnhealthy(spec: ProcessSpec): Promise<string | undefined>;
-  /** Names of the nodes that are Ready. */
-  readyNodes(): Promise<readonly string[]>;
+  /** Names of the nodes that are Ready, by a heartbeat whose time `isCurrent` accepts. */
+  readyNodes(isCurrent?: HeartbeatCheck): Promise<readonly string[]>;
   storeStatus(): Promise<readonly StoreStatus[]>;
 }
 
@@ -39,6 +52,8 @@ export class Readiness {
   readyNodes: readonly string[] = [];
   /** The seconds from startup to readiness; undefined until the cluster is ready. */
   readySeconds: number | undefined;
+  /** Set if kubelets were taken over. One that keeps running may not report for minutes. */
+  hasAdopted = false;
   readonly #processes: ProcessSet;
   readonly #extraConfig: readonly string[];
   #diagnosis: readonly string[] = [];
@@ -54,6 +69,8 @@ export class Readiness {
     this.probe = probe;
     const started = performance.now();
     const nodes = this.#processes.options.processes.flatMap(registeredNodes);
+    // A Node stays Ready for a while after a stop, also if its kubelet can no longer reach the API.
+    const isCurrent = this.hasAdopted ? undefined : heartbeatsFromNow();
     let servingSince: number | undefined;
     while (!this.#processes.signal.aborted) {
       const starting = this.#processes.all.filter((each) => each.state === 'starting');
@@ -68,7 +85,7 @@ export class Readiness {
       );
       const missing = this.#processes.all.filter((each) => each.state !== 'running');
       if (this.readySeconds === undefined && this.#canServeWithout(missing, grace)) {
-        const ready = new Set(await probe.readyNodes());
+        const ready = new Set(await probe.readyNodes(isCurrent));
         this.readyNodes = nodes.filter((each) => ready.has(each));
         const now = performance.now();
         if (this.readyNodes.length === nodes.length) {

@@ -10,7 +10,7 @@ import { killPodProcesses } from '../process/pod-processes.ts';
 import { STOP_GRACE_MS } from '../process/process-handle.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import type { Role } from '../spec/process-spec.ts';
-import { releaseReserve } from '../state/disk-space.ts';
+import { reserveOf } from '../state/disk-space.ts';
 import type { ProcessSet } from './process-set.ts';
 
 /**
@@ -36,7 +36,7 @@ export async function shutDown(
   hasLostDataDir: () => boolean,
 ): Promise<readonly string[]> {
   const { dataDir } = processes.options;
-  await releaseReserve(dataDir);
+  await reserveOf(dataDir).release();
   // Pods outlive a killed or paused containerd, and cannot be stopped without it.
   const runtimes = processes.withRoles(['containerd']);
   for (const each of runtimes) if (!each.resume()) each.start();

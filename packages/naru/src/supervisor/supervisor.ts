@@ -3,7 +3,7 @@ import { installedVersion } from '../base/installation.ts';
 import type { ManagedProcess, ProcessStatus } from '../process/managed-process.ts';
 import { NodeCleanup } from '../process/node-cleanup.ts';
 import type { Verdict } from '../spec/agreement.ts';
-import { reserveSpace } from '../state/disk-space.ts';
+import { reserveOf } from '../state/disk-space.ts';
 import { isListening } from './health.ts';
 import { ProcessControl } from './process-control.ts';
 import { ProcessSet, type ProcessSetOptions } from './process-set.ts';
@@ -104,7 +104,7 @@ export class Supervisor implements AsyncDisposable {
     this.#loops = [
       this.readiness.watch(probe, grace),
       this.processes.maintainFiles(),
-      reserveSpace(this.#options.dataDir),
+      reserveOf(this.#options.dataDir).create(),
     ];
   }
 

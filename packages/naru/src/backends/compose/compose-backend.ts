@@ -17,6 +17,7 @@ import { unsupported, type Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
 import { imageMethods } from '../operations/image-methods.ts';
 import { describeIngress } from '../operations/ingress-state.ts';
+import { describeConditions } from '../operations/node-state.ts';
 import { storeAdvice, storeColumn } from '../operations/store-state.ts';
 import { listImageSockets, SOCKET_DIR, socketImages } from './image-socket.ts';
 import { DASHBOARD_FILE } from './service-files.ts';
@@ -84,17 +85,25 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
   return {
     ...commonMethods(access, context),
     ...imageMethods(imageStores, context),
-    async status() {
+    async status({ fails }) {
       await using probe = await HealthProbe.open(topology);
       const [survey, memoryUse] = await Promise.all([probe.store.survey(), readMemoryUse(topology, probe)]);
-      for (const line of formatTable(await composeRows(topology, survey.statuses, probe))) print(line);
-      const full = await describeFullDisk(dataDir);
-      if (full !== undefined) remark(full);
-      for (const text of storeAdvice(topology, { ...survey, members: undefined }, context)) remark(text);
+      const rows = await composeRows(topology, survey.statuses, probe);
+      for (const line of formatTable(rows)) print(line);
+      const faults = [
+        (await describeFullDisk(dataDir)) ?? [],
+        storeAdvice(topology, { ...survey, members: undefined }, context),
+        // The table shows an API server that does not answer.
+        describeConditions(await probe.listNodes().catch(() => [])),
+      ].flat();
+      for (const text of faults) remark(text);
       if (memoryUse !== undefined) remark(describeMemoryUse(memoryUse));
       for (const text of await describeIngress(topology, probe)) remark(text);
       remark('scheduled backups are off under Compose; see docs/guides/backup.md for a cron entry');
       remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
+      const isSound =
+        rows.slice(1).every((row) => row[2] === 'running') && faults.length === 0 && memoryUse?.state !== 'full';
+      return fails && !isSound ? 1 : 0;
     },
     up: instead('run `docker compose up`'),
     join: instead('add a node service'),

@@ -23,6 +23,7 @@ import { awaitMembership } from '../../membership/control-plane/survival.ts';
 import { caCertHash, discover } from '../../membership/joining/discovery.ts';
 import { checkIdentityFiles } from '../../membership/joining/identity-check.ts';
 import { NodeClient } from '../../membership/joining/node-client.ts';
+import { NodeProbe } from '../../membership/joining/node-probe.ts';
 import { awaitServer } from '../../membership/joining/server-outage.ts';
 import { knownServers, ServerTracker } from '../../membership/joining/server-tracker.ts';
 import { addressOf, sourceAddressFor } from '../../membership/joining/source-address.ts';
@@ -181,7 +182,7 @@ async function joinAsNode(
   await lock[Symbol.asyncDispose]();
   await using client = new NodeClient(dataDir);
   await using tracker = new ServerTracker({ client });
-  const keepsWaiting = waitsOutOutage(tracker, options, context);
+  const keepsWaiting = waitsOutOutage(tracker, new NodeProbe(machine, client), options, context);
   if ((await superviseInBackground({ machine, timeoutMs, keepsWaiting }, context)) === undefined) return 1;
   print(`${options.nodeName} has joined ${options.server}. To stop the node: ${commandLine('down', context)}`);
   return 0;

@@ -54,7 +54,7 @@ export function localBackend(context: CommandContext): Backend {
     reset: async () => await reset(context),
     kubeconfig: async (request) => await changeKubeconfig(request, context),
     unit: async (action, timeoutMs) => await unitActions[action](context, timeoutMs),
-    status: async () => await status(context),
+    status: async ({ fails }) => ((await status(context)) || !fails ? 0 : 1),
     logs: async (name, options) => await logs(name, options, context),
     async rotateBackups() {
       const cluster = await topology();

@@ -1,5 +1,6 @@
 /** `naru status` for the processes of a supervisor. */
 import { join } from 'node:path';
+import { messageOf } from '@naru/component';
 import { describeBackups } from '../../backups/backup-plan.ts';
 import { readBackupRecord } from '../../backups/backup-record.ts';
 import { NotRunningError } from '../../base/errors.ts';
@@ -8,13 +9,16 @@ import { monitoredWorker } from '../../daemon/monitoring/monitored-machine.ts';
 import { describePendingRemovals } from '../../daemon/nodes/node-remover.ts';
 import { describeCauses } from '../../daemon/progress.ts';
 import { describeOverlaps } from '../../host/network/route-overlaps.ts';
+import { hasAddress } from '../../host/port-conflict.ts';
 import { savedRefusal } from '../../membership/control-plane/machine-agreement.ts';
-import { describeSurvival } from '../../membership/control-plane/survival.ts';
+import { describeSurvival, isUnreadyMachine } from '../../membership/control-plane/survival.ts';
+import { NodeClient } from '../../membership/joining/node-client.ts';
+import { NodeProbe } from '../../membership/joining/node-probe.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import type { ProcessStatus } from '../../process/managed-process.ts';
 import { findLeftovers, residentKiB } from '../../process/process-table.ts';
 import { files, startCommands } from '../../spec/data-dir-layout.ts';
-import { describeJoinedNode } from '../../spec/joined-node.ts';
+import { describeJoinedNode, type JoinedNode } from '../../spec/joined-node.ts';
 import { backupSettings } from '../../spec/options.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
@@ -24,11 +28,13 @@ import { storeMembersOf } from '../../store/cluster-access.ts';
 import { leaderOf, type StoreStatus } from '../../store/store-status.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import { describeLockHolder, findLockHolder } from '../../supervisor/data-dir-lock.ts';
+import { isOomNotice } from '../../supervisor/diagnosis.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
 import { describeMemoryUse, readMemoryUse } from '../../supervisor/memory-use.ts';
 import type { ClusterStatus } from '../../supervisor/supervisor.ts';
 import { describeUnreadyServers } from '../operations/api-state.ts';
 import { describeIngress } from '../operations/ingress-state.ts';
+import { describeConditions, describeNodes } from '../operations/node-state.ts';
 import { storeAdvice, storeColumn } from '../operations/store-state.ts';
 
 /** How long the supervisor may take to answer. */
@@ -87,10 +93,35 @@ async function askSupervisor(context: CommandContext): Promise<ClusterStatus> {
   }
 }
 
-export async function status(context: CommandContext): Promise<void> {
+/** A message if the host has lost the address at which other machines reach it. */
+async function describeLostAddress(address: string | undefined, context: CommandContext): Promise<readonly string[]> {
+  if (address === undefined || (await hasAddress(address))) return [];
+  const start = commandLine(startCommands[kindOf(context.dataDir) ?? 'cluster'][0], context);
+  return [
+    `this host no longer has the address ${address}; restore it, or run \`${commandLine('down', context)}\` and \`${start}\``,
+  ];
+}
+
+/** Prints the faults of a joined node. @returns whether it has none */
+async function reportJoinedNode(machine: JoinedNode, context: CommandContext): Promise<boolean> {
+  const { dataDir, remark } = context;
+  await using client = new NodeClient(dataDir);
+  const ofNode = await new NodeProbe(machine, client).readNode().then(
+    (node) => describeConditions([node]),
+    (error: unknown) => [`cannot read the Node ${machine.options.nodeName}: ${messageOf(error)}`],
+  );
+  const faults = [...(await describeLostAddress(machine.options.nodeIp, context)), ...ofNode];
+  for (const line of faults) remark(line);
+  const { otherCertificates } = monitoredWorker(machine);
+  remark(`earliest certificate expiry: ${await earliestExpiry(join(dataDir, files.pki), dataDir, otherCertificates)}`);
+  return faults.length === 0;
+}
+
+/** @returns whether the cluster is free of faults. Warnings do not count, nor does a fault that has passed. */
+export async function status(context: CommandContext): Promise<boolean> {
   const { dataDir, print, remark } = context;
   const joined = await readJoinOptions(dataDir);
-  const { processes, agreement } = await askSupervisor(context);
+  const { processes, agreement, ready } = await askSupervisor(context);
   // A joined node has no store.
   const topology = joined ? undefined : await savedCluster(dataDir);
   await using probe = topology && (await HealthProbe.open(topology));
@@ -99,29 +130,34 @@ export async function status(context: CommandContext): Promise<void> {
   const state = asksMembers ? await probe?.store.state() : undefined;
   const survey = state ?? (await probe?.store.survey()) ?? { statuses: [] };
   const { statuses } = survey;
-  for (const line of formatTable(await supervisedRows(processes, topology, statuses))) print(line);
+  const rows = await supervisedRows(processes, topology, statuses);
+  for (const line of formatTable(rows)) print(line);
   const causes = await describeCauses(context);
   for (const line of causes) remark(line);
+  const isSound = ready && rows.slice(1).every((row) => row[3] === 'running') && causes.every(isOomNotice);
   const machine = joined ? describeJoinedNode(joined) : topology;
   for (const line of machine ? await describeOverlaps(machine.nodes) : []) remark(line);
-  if (joined) {
-    const { otherCertificates } = monitoredWorker(describeJoinedNode(joined));
-    remark(
-      `earliest certificate expiry: ${await earliestExpiry(join(dataDir, files.pki), dataDir, otherCertificates)}`,
-    );
-  }
-  if (topology === undefined || probe === undefined) return;
-  for (const text of storeAdvice(topology, { ...survey, members: state?.members }, context)) remark(text);
-  const [unready, memoryUse] = await Promise.all([
-    // Without a leader, every API server fails for that reason.
-    leaderOf(statuses) === undefined ? [] : describeUnreadyServers(topology, processes),
+  if (joined) return (await reportJoinedNode(describeJoinedNode(joined), context)) && isSound;
+  if (topology === undefined || probe === undefined) return isSound;
+  // Without a leader, every API server fails for that reason.
+  const hasLeader = leaderOf(statuses) !== undefined;
+  const [unready, ofNodes, memoryUse] = await Promise.all([
+    hasLeader ? describeUnreadyServers(topology, processes) : [],
+    hasLeader ? describeNodes(topology, probe) : [],
     readMemoryUse(topology, probe),
   ]);
-  for (const line of unready) if (!causes.some((each) => each.startsWith(line))) remark(line);
+  const faults = [
+    ...(await describeLostAddress(topology.options.machine?.address ?? topology.options.listen, context)),
+    ...storeAdvice(topology, { ...survey, members: state?.members }, context),
+    ...unready.filter((line) => !causes.some((each) => each.startsWith(line))),
+    ...ofNodes,
+  ];
+  for (const line of faults) remark(line);
   if (memoryUse !== undefined) remark(describeMemoryUse(memoryUse));
   for (const line of describePendingRemovals(await readNodeRemovals(dataDir))) remark(line);
   const { findings = [], silent } = agreement ?? {};
-  const survival = findings.some(({ isDisagreement }) => isDisagreement)
+  const disagree = findings.some(({ isDisagreement }) => isDisagreement);
+  const survival = disagree
     ? ["the control plane's machines disagree"]
     : await describeSurvival(topology, probe, { state, silent });
   const unsaid = findings.filter(({ text }) => !processes.some(({ reason }) => reason?.includes(text)));
@@ -131,4 +167,6 @@ export async function status(context: CommandContext): Promise<void> {
   for (const text of describeBackups(await readBackupRecord(dataDir), backupSettings(topology.options), Date.now()))
     remark(text);
   remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
+  const lacksServer = survival.some(isUnreadyMachine);
+  return isSound && hasLeader && faults.length === 0 && memoryUse?.state !== 'full' && !disagree && !lacksServer;
 }

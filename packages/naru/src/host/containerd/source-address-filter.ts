@@ -32,7 +32,10 @@ const rules = `table $table {
   }
 }`;
 
-/** A shell script, because starting Node would delay every pod. With the argument `check`, it tests whether the kernel can filter. */
+/**
+ * A shell script, because starting Node would delay every pod. With the argument `check`, it tests whether the kernel can filter. With
+ * `restore`, it installs the filter for the result of an earlier call, which it reads from stdin.
+ */
 function wrapperScript(bridgePlugin: string): string {
   return `#!/bin/sh
 PATH=$PATH:/usr/sbin:/sbin
@@ -65,6 +68,7 @@ fi
 [ "$CNI_COMMAND" = DEL ] && write "add table $table; add chain $table $chain; delete chain $table $chain
   add table netdev naru-$chain; delete table netdev naru-$chain"
 [ "$CNI_COMMAND" = ADD ] || exec "$plugin"
+[ "$1" = restore ] && plugin=cat
 result=$("$plugin") || { printf '%s\\n' "$result"; exit 1; }
 # The result is indented JSON. Its interfaces are the bridge, the node's end of the veth, and the pod's end.
 while read -r key value; do
@@ -106,6 +110,14 @@ export async function installSourceAddressFilter(
     );
     return false;
   }
+}
+
+/** The name of a sandbox's chain. */
+export const chainOf = (sandboxId: string): string => `pod-${sandboxId.slice(0, 12)}`;
+
+/** The filters of the node in this network namespace, as text. Empty if it has none. */
+export async function listSourceAddressFilters(): Promise<string> {
+  return (await runProgram('nft', [`list table ${TABLE}`]).catch(() => ({ stdout: '' }))).stdout;
 }
 
 /** Deletes the table of the node in this network namespace, if it has one. */

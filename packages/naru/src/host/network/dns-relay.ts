@@ -3,7 +3,7 @@
  * without cluster-dns, which otherwise does that.
  */
 import { createSocket, type Socket } from 'node:dgram';
-import { getServers, lookup } from 'node:dns';
+import { lookup, Resolver } from 'node:dns';
 import { once } from 'node:events';
 import { isIPv6 } from 'node:net';
 import { timeoutSignal, type HostPort } from '@naru/component';
@@ -11,9 +11,10 @@ import { TcpBalancer } from '../../base/tcp-balancer.ts';
 import { DNS_PORT } from '../../spec/ports.ts';
 
 const TIMEOUT_MS = 2000;
+const REREAD_MS = 5000;
 
 interface Upstream {
-  readonly hosts?: readonly string[];
+  readonly hosts?: () => readonly string[];
   readonly port?: number;
   /** Each pending query has a socket. Further ones are dropped, and their clients retry. */
   readonly pendingMax?: number;
@@ -30,22 +31,43 @@ async function exchange(query: Buffer, { host, port }: HostPort): Promise<Buffer
   return answer;
 }
 
+/** The servers in resolv.conf, which changes with the host's network. Each new Resolver reads it. */
+function hostResolvers(): () => readonly string[] {
+  let known = { servers: [] as readonly string[], until: -Infinity };
+  return () => {
+    if (performance.now() > known.until)
+      known = { servers: new Resolver().getServers(), until: performance.now() + REREAD_MS };
+    return known.servers;
+  };
+}
+
 export async function relayDns(
   listen: HostPort,
-  { hosts = getServers(), port = DNS_PORT, pendingMax = 256 }: Upstream = {},
+  { hosts = hostResolvers(), port = DNS_PORT, pendingMax = 256 }: Upstream = {},
 ): Promise<AsyncDisposable> {
   await using cleanup = new AsyncDisposableStack();
-  await cleanup.use(new TcpBalancer({ listen, hosts, port, lookup })).start();
+  await cleanup
+    .use(
+      new TcpBalancer({
+        listen,
+        get hosts() {
+          return hosts();
+        },
+        port,
+        lookup,
+      }),
+    )
+    .start();
   const server = cleanup.use(socketFor(listen.host));
   await once(server.bind(listen.port, listen.host), 'listening');
   const running = cleanup.move();
   /** The resolver that answered last comes first. */
-  let order = hosts;
+  let last: string | undefined;
   const resolve = async (query: Buffer): Promise<Buffer | undefined> => {
-    for (const host of order) {
+    for (const host of hosts().toSorted((a, b) => Number(b === last) - Number(a === last))) {
       const answer = await exchange(query, { host, port });
       if (answer === undefined) continue;
-      order = [...new Set([host, ...hosts])];
+      last = host;
       return answer;
     }
     return undefined;

@@ -5,11 +5,10 @@ import { allAddresses, familyOf, splitDualStack } from '@naru/api';
 import type { HostPort } from '@naru/component';
 import { runProgram } from '@naru/node';
 import { namespaceFile, type ContainerNetwork } from '../../spec/container-network.ts';
-import { addRules, removeRules, rulesIn, type Rule } from './firewall.ts';
-import { enableForwarding } from './kernel-settings.ts';
+import { rulesIn, type Rule } from './firewall.ts';
 
 /** The host's iptables rules. Its FORWARD policy may be DROP, so they accept outbound traffic and the replies to it. */
-function rulesOf({ hostInterface, links, podCidr }: ContainerNetwork): readonly Rule[] {
+export function egressRules({ hostInterface, links, podCidr }: ContainerNetwork): readonly Rule[] {
   return links.flatMap(({ family, nodeCidr }) => {
     const pods = splitDualStack(podCidr).filter((each) => familyOf(each) === family);
     // Traffic to the pod CIDR is not masqueraded, so that pods on other hosts see the real source address.
@@ -22,9 +21,8 @@ function rulesOf({ hostInterface, links, podCidr }: ContainerNetwork): readonly 
   });
 }
 
-export async function openEgress(network: ContainerNetwork, dnsPort: number): Promise<void> {
-  for (const { family } of network.links) await enableForwarding(family, network.runFolder);
-  await addRules(rulesOf(network), network.hostInterface);
+/** Makes the host the nodes' default gateway. */
+export async function routeNodesOut(network: ContainerNetwork, dnsPort: number): Promise<void> {
   for (const { namespace } of network.nodes) {
     for (const { family, hostAddress } of network.links)
       await runProgram('ip', ['-n', namespace, 'route', 'replace', allAddresses[family], 'via', hostAddress]);
@@ -52,8 +50,3 @@ table ip naru-resolver {
   }
 }
 `;
-
-/** Removes the host rules that `openEgress` added. The rules inside the nodes disappear with their namespaces. */
-export async function closeEgress(network: ContainerNetwork): Promise<void> {
-  await removeRules(rulesOf(network), network.hostInterface);
-}

@@ -15,13 +15,38 @@ export interface Rule {
 export const rulesIn = (family: IpFamilyName, texts: readonly string[]): readonly Rule[] =>
   texts.map((text) => ({ family, text }));
 
+const withOwner = (text: string, name: string): string => `${text} -m comment --comment ${name}`;
+
 async function iptables(command: string, { family, text }: Rule, name: string): Promise<void> {
-  await runProgram(iptablesOf[family], ['-w', command, ...`${text} -m comment --comment ${name}`.split(' ')]);
+  await runProgram(iptablesOf[family], ['-w', command, ...withOwner(text, name).split(' ')]);
 }
 
-/** Inserts each rule at the top of its chain, unless it already exists. */
-export async function addRules(rules: readonly Rule[], name: string): Promise<void> {
-  for (const rule of rules) await iptables('-C', rule, name).catch(async () => await iptables('-I', rule, name));
+/** Checks all rules of a family with one process, and changes nothing. */
+async function hasAll(family: IpFamilyName, rules: readonly Rule[], name: string): Promise<boolean> {
+  const table = / -t (\w+)/u;
+  const byTable = Map.groupBy(rules, ({ text }) => table.exec(text)?.[1] ?? 'filter');
+  const lines = [...byTable].flatMap(([tableName, own]) => [
+    `*${tableName}`,
+    ...own.map(({ text }) => `-C ${withOwner(text.replace(table, ''), name)}`),
+    'COMMIT',
+  ]);
+  const input = `${lines.join('\n')}\n`;
+  return await runProgram(`${iptablesOf[family]}-restore`, ['-w', '5', '--noflush'], { input }).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** Inserts each rule at the top of its chain, unless it already exists. @returns whether any was missing */
+export async function addRules(rules: readonly Rule[], name: string): Promise<boolean> {
+  let hasAdded = false;
+  for (const [family, own] of Map.groupBy(rules, (each) => each.family))
+    for (const rule of (await hasAll(family, own, name)) ? [] : own)
+      await iptables('-C', rule, name).catch(async () => {
+        await iptables('-I', rule, name);
+        hasAdded = true;
+      });
+  return hasAdded;
 }
 
 /** Deletes the rules, ignoring any that do not exist. */

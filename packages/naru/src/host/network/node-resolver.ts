@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { familyOf } from '@naru/api';
 import type { HostPort } from '@naru/component';
-import { runProgram } from '@naru/node';
+import { readOrEmpty, runProgram } from '@naru/node';
 import {
   namespaceFile,
   primaryHostAddress,
@@ -31,6 +31,10 @@ export async function redirectHostDns({ namespace }: ContainerNode, { host, port
   await runProgram('nsenter', [inNode, `${iptables}-restore`, '-w', '5', '--noflush'], { input });
 }
 
-export async function writeResolvConf(network: ContainerNetwork): Promise<void> {
-  await writeFile(resolvConfOf(network), `nameserver ${primaryHostAddress(network)}\n`);
+/** @returns whether the file was missing or different */
+export async function writeResolvConf(network: ContainerNetwork): Promise<boolean> {
+  const text = `nameserver ${primaryHostAddress(network)}\n`;
+  if (readOrEmpty(resolvConfOf(network)) === text) return false;
+  await writeFile(resolvConfOf(network), text);
+  return true;
 }

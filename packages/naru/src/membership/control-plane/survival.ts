@@ -12,6 +12,11 @@ import { hasSurplus, storeTolerance } from './plan.ts';
 const survives = (failures: number, machines: number): string =>
   `the control plane survives the failure of ${failures} of ${machines} machine${machines === 1 ? '' : 's'}`;
 
+const UNREADY_MACHINE = 'the API server of machine';
+
+/** Whether a line of `describeSurvival` reports a fault. */
+export const isUnreadyMachine = (line: string): boolean => line.startsWith(UNREADY_MACHINE);
+
 /**
  * One line for each machine whose API server does not respond, then the number of machine failures that the cluster survives.
  * @param state undefined with an external etcd
@@ -37,7 +42,7 @@ export async function describeSurvival(
         : survives(Math.min(spare, storeTolerance(machines, state)), machines.length);
   const blocked = machines.filter((each) => !down.includes(each) && silent.includes(each.address));
   return [
-    ...down.map(({ name, address }) => `the API server of machine ${name} (${address}) is not ready`),
+    ...down.map(({ name, address }) => `${UNREADY_MACHINE} ${name} (${address}) is not ready`),
     ...blocked.map(
       (each) =>
         `warning: port ${monitoringPortOf(each.server)} of machine ${each.name} does not respond, so its settings are not compared`,

@@ -1,8 +1,8 @@
-import { nodes } from '@naru/api';
+import { nodes, type Node } from '@naru/api';
 import type { JoinedNode } from '../../spec/joined-node.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import { hasStarted, healthCheckFailure, passesHealthCheck } from '../../supervisor/health.ts';
-import type { Probe } from '../../supervisor/readiness.ts';
+import { hasHeartbeat, hasStarted, healthCheckFailure, passesHealthCheck } from '../../supervisor/health.ts';
+import type { HeartbeatCheck, Probe } from '../../supervisor/readiness.ts';
 import type { NodeClient } from './node-client.ts';
 
 /** Checks the health of a joined node. It reads the Node's Ready condition with the kubelet's credentials. */
@@ -23,15 +23,17 @@ export class NodeProbe implements Probe {
     return await healthCheckFailure(healthUrl);
   }
 
-  async readyNodes(): Promise<readonly string[]> {
+  async readyNodes(isCurrent?: HeartbeatCheck): Promise<readonly string[]> {
     const { nodeName, network } = this.#node.options;
+    const node = await this.readNode().catch(() => undefined);
+    return node !== undefined && hasStarted(node, network.cni) && hasHeartbeat(node, isCurrent) ? [nodeName] : [];
+  }
+
+  /** @throws Error if the node has no credentials yet, or no API server answers */
+  async readNode(): Promise<Node> {
     const client = await this.#client.get();
-    if (client === undefined) return [];
-    try {
-      return hasStarted(await client.get(nodes, nodeName), network.cni) ? [nodeName] : [];
-    } catch {
-      return [];
-    }
+    if (client === undefined) throw new Error('the kubelet has no credentials yet');
+    return await client.get(nodes, this.#node.options.nodeName);
   }
 
   async storeStatus(): Promise<readonly never[]> {
