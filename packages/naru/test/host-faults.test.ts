@@ -1,6 +1,6 @@
 import type { Node } from '@naru/api';
 import t from '@naru/testkit/tap';
-import { describeConditions } from '../src/backends/operations/node-state.ts';
+import { describeConditions } from '../src/daemon/nodes/node-state.ts';
 import { HostKeeper } from '../src/host/host-keeper.ts';
 import { configure, type ProcessSpec } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';

@@ -33,6 +33,7 @@ import { exampleFileFrom, hostDashboard } from './dashboard/host-dashboard.ts';
 import { supervisedProcesses } from './dashboard/supervised-processes.ts';
 import { monitoredControlPlane } from './monitoring/monitored-machine.ts';
 import { NodeRemover } from './nodes/node-remover.ts';
+import { pressureWarnings } from './nodes/node-state.ts';
 import type { Supervised } from './progress.ts';
 import { printReady } from './start-banner.ts';
 import { supervise, type SupervisedStore } from './supervise.ts';
@@ -118,6 +119,7 @@ export async function superviseCluster(
     await remover.report(notify);
     const warning = await memoryWarning(topology, probe);
     if (warning !== undefined) notify(warning);
+    if (host !== undefined) for (const line of await pressureWarnings(probe)) notify(line);
     return await observe(follower, { supervisor, probe }, context, (dashboardUrl) => {
       printReady(follower.topology, { ...status, dashboardUrl }, whenReady, context);
       if (!isNotifying(context.env)) context.print('Ctrl-C stops the cluster; its data is kept for the next start.');

@@ -7,6 +7,7 @@ import { NotRunningError } from '../../base/errors.ts';
 import { commandLine, formatTable, withCommands, type CommandContext } from '../../base/terminal.ts';
 import { monitoredWorker } from '../../daemon/monitoring/monitored-machine.ts';
 import { describePendingRemovals } from '../../daemon/nodes/node-remover.ts';
+import { describeConditions, describeNodes } from '../../daemon/nodes/node-state.ts';
 import { describeCauses } from '../../daemon/progress.ts';
 import { describeOverlaps } from '../../host/network/route-overlaps.ts';
 import { hasAddress } from '../../host/port-conflict.ts';
@@ -34,7 +35,6 @@ import { describeMemoryUse, readMemoryUse } from '../../supervisor/memory-use.ts
 import type { ClusterStatus } from '../../supervisor/supervisor.ts';
 import { describeUnreadyServers } from '../operations/api-state.ts';
 import { describeIngress } from '../operations/ingress-state.ts';
-import { describeConditions, describeNodes } from '../operations/node-state.ts';
 import { storeAdvice, storeColumn } from '../operations/store-state.ts';
 
 /** How long the supervisor may take to answer. */

@@ -1,7 +1,7 @@
-/** The nodes' part of `naru status`. */
+/** Describes the problems of nodes, for `naru status` and `naru up`. */
 import { findCondition, isFakeNode, type Node } from '@naru/api';
 import { messageOf } from '@naru/component';
-import { shortList } from '../../daemon/progress.ts';
+import { shortList } from '../progress.ts';
 import { KUBELET_PORT } from '../../spec/ports.ts';
 import { registeredNodes } from '../../spec/process-spec.ts';
 import type { Topology } from '../../spec/topology.ts';
@@ -53,4 +53,11 @@ export async function describeNodes(
     return failure === undefined ? [] : [`${node.metadata.name}: ${failure}. ${effect}`];
   });
   return [...describeConditions(nodes), ...(await Promise.all(unreachable)).flat()];
+}
+
+/** Warnings about nodes that are Ready, but take no pods. */
+export async function pressureWarnings(probe: Pick<HealthProbe, 'listNodes'>): Promise<readonly string[]> {
+  const nodes = await probe.listNodes().catch(() => []);
+  const ready = nodes.filter(({ status }) => findCondition(status?.conditions, 'Ready')?.status === 'True');
+  return describeConditions(ready).map((line) => `warning: ${line}`);
 }
