@@ -16,6 +16,7 @@ export interface Layout {
 export type Entry = 'file' | 'tree' | 'tree-with-mounts' | Layout;
 
 const kubeletRoot: Layout = {
+  'eviction\\.reserve': 'file',
   'pods|plugins|runtime': 'tree-with-mounts',
   'container-logs|device-plugins|dra|host-paths|image-pulls|local-volumes|network|pki|plugins_registry|pod-logs':
     'tree',
