@@ -2,9 +2,9 @@ import type { Node } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { describeConditions } from '../src/daemon/nodes/node-state.ts';
 import { HostKeeper } from '../src/host/host-keeper.ts';
+import { diskThresholdArgs } from '../src/spec/disk-threshold.ts';
 import { configure, type ProcessSpec } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';
-import { diskThresholdArgs } from '../src/state/disk-space.ts';
 import { heartbeatsFromNow } from '../src/supervisor/readiness.ts';
 
 const GB = 1e9;
