@@ -1,4 +1,5 @@
 // `npm run screenshot`: starts a cluster, deploys the example, kills the store's leader, and saves the README's picture.
+// Compress it with `pngquant` afterwards, which keeps the package within its size limit.
 import { join } from 'node:path';
 import { ProcessCluster } from '@naru/testkit';
 import { dashboardUrlIn, launchBrowser, openPage } from '../test/e2e/browser.ts';
