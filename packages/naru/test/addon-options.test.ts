@@ -1,7 +1,7 @@
 import t from '@naru/testkit/tap';
 import { planRestore } from '../src/backups/restore-plan.ts';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
-import { sharedNetwork, containerNetwork } from '../src/spec/container-network.ts';
+import { sharedNetwork } from '../src/spec/container-network.ts';
 import { describeJoinedNode } from '../src/spec/joined-node.ts';
 import { defaultOptions, optionFlags, type ClusterOptions } from '../src/spec/options.ts';
 import { validateOptions } from '../src/spec/validate-options.ts';
@@ -39,7 +39,7 @@ await t.test('--cni is fixed when the cluster is created', async (t) => {
 await t.test("a joined node leaves the pod network to the cluster's plugin, with either kind of runtime", async (t) => {
   for (const hostRuntime of [undefined, { socket: '/run/crio.sock', cniConfDir: '/etc/cni/net.d', name: 'cri-o' }]) {
     const networkFlags = (cni: ClusterOptions['cni']): readonly string[] => {
-      const network = { ...sharedNetwork(containerNetwork(base)), cni };
+      const network = { ...sharedNetwork(base), cni };
       const node = { dataDir: '/d', server: 'https://s', nodeName: 'n', nodeIp: '192.0.2.2', labels: [] };
       const { processes } = describeJoinedNode({ ...node, hostRuntime, network });
       return processes.flatMap(({ args }) => args).filter((each) => /^--(?:cni-|route-pods|network-polic)/u.test(each));

@@ -23,7 +23,7 @@ await t.test(
       const ipv6 = ipFamily === 'ipv4' ? undefined : lan.ipv6;
       const machine = { name: 'm', address: lan.address, labels: [] };
       const hostRuntime = { socket: '/s', cniConfDir: '/c', name: 'containerd' };
-      const network = sharedNetwork(containerNetwork({ portBase: 6440, nodes: 0, ipFamily }));
+      const network = sharedNetwork({ portBase: 6440, ipFamily });
       const joined = {
         dataDir: '/d',
         server: '',

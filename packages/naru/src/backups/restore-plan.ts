@@ -45,11 +45,12 @@ const isOwnAddress = (address: string): boolean =>
 
 /** The backup's options for the first machine of a cluster on this host. */
 function onThisHost(saved: ClusterOptions): ClusterOptions {
-  const isRootless = saved.runtime === 'containerd' && process.getuid?.() !== 0;
+  const isRootless = saved.runtime === 'containerd' && saved.hostNode !== true && process.getuid?.() !== 0;
   const keepsListen = saved.listen !== undefined && !isRootless && isOwnAddress(saved.listen);
   return {
     ...saved,
-    machine: undefined,
+    // Volumes are bound to the node's name. `naru up` finds its address.
+    machine: saved.hostNode === true ? saved.machine : undefined,
     listen: keepsListen ? saved.listen : undefined,
     // `naru up` chooses the cgroups anew.
     rootless: isRootless ? { cgroups: 'none' } : undefined,
@@ -61,6 +62,10 @@ function inExistingDirectory(saved: ClusterOptions, current: ClusterOptions): Cl
   if (saved.portBase !== current.portBase || saved.runtime !== current.runtime || saved.cni !== current.cni)
     throw new RefusedError(
       `the backup needs --port-base ${saved.portBase}, --runtime ${saved.runtime} and --cni ${saved.cni ?? 'bridge'}, which are fixed in ${current.dataDir}; restore it into an empty --data-dir`,
+    );
+  if ((saved.hostNode === true) !== (current.hostNode === true))
+    throw new RefusedError(
+      `only one of the backup and the cluster in ${current.dataDir} has --host-node; restore it into an empty --data-dir`,
     );
   const { kv, listen, rootless, hostRuntime, machine, nodes } = current;
   const options = { ...saved, kv, listen, rootless, hostRuntime, machine, ...(machine === undefined ? {} : { nodes }) };

@@ -68,8 +68,8 @@ export const upCommand = command({
 gracefully; a second Ctrl-C kills the pods. The admin kubeconfig is admin.kubeconfig in the data directory.
 
 Cluster options are saved in cluster.json in the data directory, and apply to later starts until a flag
-overrides them; an empty value removes one. --port-base, --kv, --runtime, --cni and the CIDRs are fixed
-when the cluster is created.
+overrides them; an empty value removes one. --port-base, --kv, --runtime, --host-node, --cni and the CIDRs
+are fixed when the cluster is created.
 
 The components of --extra-config are kv, apiserver, controller-manager, scheduler, cluster-dns, ingress,
 metrics-server, kubelet and kube-proxy.
@@ -79,7 +79,8 @@ Examples:
   naru up --compact --nodes 1                                          # for a small machine or CI
   naru up --data-dir ~/naru-2 --port-base 6540                         # a second cluster
   naru up --runtime docker                                             # run images, in a Docker container
-  sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images`,
+  sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images
+  sudo naru up --host-node --compact --data-dir /var/lib/naru          # a small server`,
   usage: 'naru up [flags]',
   flags: upFlags,
   stopsPods: true,

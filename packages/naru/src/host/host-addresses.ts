@@ -1,6 +1,6 @@
 import { Resolver } from 'node:dns/promises';
-import { networkInterfaces } from 'node:os';
-import { formatIp, parseCidr, type Cidr } from '@naru/api';
+import { hostname, networkInterfaces } from 'node:os';
+import { formatIp, isDns1123Subdomain, parseCidr, type Cidr } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { readOrEmpty } from '@naru/node';
 import { DOCKER_HOST_NAME } from '../spec/host-name.ts';
@@ -32,10 +32,10 @@ function defaultRoute(): { readonly device: string; readonly gateway: string } |
   return device === undefined ? undefined : { device, gateway: Buffer.from(gateway, 'hex').toReversed().join('.') };
 }
 
-/** The IPv4 address of the default route's interface, or else any external one. */
-export function mainAddress(): string | undefined {
+/** The IPv4 address of the default route's interface, or else `fallback`, or else any external one. */
+export function mainAddress(fallback?: string): string | undefined {
   const routed = networkInterfaces()[defaultRoute()?.device ?? '']?.find(({ family }) => family === 'IPv4');
-  return routed?.address ?? addressesOf(ANY_ADDRESS)[0];
+  return routed?.address ?? fallback ?? addressesOf(ANY_ADDRESS)[0];
 }
 
 /** The user's machine, as a Docker container reaches it. An engine in a virtual machine has a name for it; otherwise it is the gateway. */
@@ -73,6 +73,27 @@ export const missingIpv6 = (address: string): UsageError =>
   new UsageError(
     `the cluster has IPv6, but the interface of ${address} has no global or unique local IPv6 address; add one from a network that all machines share`,
   );
+
+/**
+ * Sets `machine` for --host-node. The name is chosen once, because volumes are bound to it. The address follows the host's until the
+ * control plane has other machines.
+ * @throws UsageError
+ */
+export function withHostNode(options: ClusterOptions): ClusterOptions {
+  const { hostNode, listen = ANY_ADDRESS, machine, machines } = options;
+  if (hostNode !== true) return options;
+  if (process.getuid?.() !== 0)
+    throw new UsageError('--host-node requires root; run the command with sudo, and with --data-dir /var/lib/naru');
+  if (listen.startsWith('127.'))
+    throw new UsageError(`--listen ${listen}: pods cannot reach a node on a loopback address`);
+  const address = machines?.self.address ?? (listen === ANY_ADDRESS ? mainAddress(machine?.address) : listen);
+  if (address === undefined) throw new UsageError('--host-node: this host has no IPv4 address on any network');
+  const name = machine?.name ?? hostname().toLowerCase();
+  const [problem] = isDns1123Subdomain(name);
+  if (problem !== undefined)
+    throw new UsageError(`--host-node: the hostname ${name} is not a valid node name: ${problem}`);
+  return { ...options, listen, machine: { name, labels: [], ...machine, address } };
+}
 
 /** Detects `listenIpv6`. @throws UsageError if a machine that is a node itself has none */
 export function withListenIpv6(options: ClusterOptions): ClusterOptions {

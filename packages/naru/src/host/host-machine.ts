@@ -1,6 +1,6 @@
 /**
  * Sets up and releases the host resources of a node that runs directly in the host's network namespace: a joined node, or the node
- * of `naru up --container-runtime-endpoint`.
+ * of `naru up --host-node` or `--container-runtime-endpoint`.
  */
 import { existsSync } from 'node:fs';
 import { familyOf, formatCidr, hostCidrOf, splitDualStack } from '@naru/api';
@@ -106,6 +106,7 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
   const { name, runFolder } = node;
   const { dataDir, hostRuntime, registries } = node.options;
   const { cni } = node.options.network;
+  const wish = node.portBase === undefined ? '`naru join`' : '--host-node';
   const claimant = { runDir: runFolder, dataDir, ranges: node.options.network };
   const remover = async (): Promise<() => Promise<void>> => {
     const kubeProxy = (await componentCommand(print))('kube-proxy');
@@ -113,11 +114,11 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
   };
   return {
     check() {
-      if (hostRuntime === undefined) requireContainers(env, '`naru join`');
+      if (hostRuntime === undefined) requireContainers(env, wish);
       refuseOtherOwner(claimant);
     },
     async prepare() {
-      const plugins = hostRuntime === undefined ? requireContainers(env, '`naru join`') : undefined;
+      const plugins = hostRuntime === undefined ? requireContainers(env, wish) : undefined;
       const remove = await remover();
       if (ownsMachine(claimant)) await markRoutesOfEarlierRelease(node);
       await claimMachine(claimant, remove);

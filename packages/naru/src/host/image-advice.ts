@@ -4,7 +4,7 @@ import { hasProgram } from '@naru/node';
 import { invocation } from '../base/installation.ts';
 import { pathWord } from '../base/shell.ts';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
-import { defaultOptions, type ClusterOptions } from '../spec/options.ts';
+import { defaultOptions, hasEgress, type ClusterOptions } from '../spec/options.ts';
 import { missingForEgress, missingRequirements } from './requirements.ts';
 
 type Context = Pick<CommandContext, 'dataDir' | 'cwd' | 'env'>;
@@ -27,11 +27,12 @@ export function findImageRuntime(env: NodeJS.ProcessEnv): ImageRuntime {
 
 /** Undefined if the cluster's nodes pull images. A command comes last, so that it is easy to copy. */
 export function imageAdvice(
-  { runtime, egress, portBase }: Pick<ClusterOptions, 'runtime' | 'egress' | 'portBase'>,
+  options: Pick<ClusterOptions, 'runtime' | 'egress' | 'hostNode' | 'portBase'>,
   context: Context,
   findRuntime = findImageRuntime,
 ): string | undefined {
-  if (runtime === 'remote' || egress === true) return undefined;
+  const { runtime, portBase } = options;
+  if (hasEgress(options)) return undefined;
   if (runtime === 'containerd')
     return `The nodes have no egress. Import images with \`${commandLine('load FILE', context)}\`, or stop this cluster and run: ${commandLine('up --egress', context)}`;
   const { name, isInstalled } = findRuntime(context.env);

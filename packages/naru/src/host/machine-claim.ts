@@ -67,6 +67,7 @@ function runDirOfDataDir(dataDir: string): string | undefined {
   const node = attempt(() => readJson(join(dataDir, files.joinedNode)) as JoinOptions | null);
   if (node?.nodeName !== undefined) return runDirOf(node.nodeName);
   const cluster = attempt(() => readJson(join(dataDir, files.cluster)) as ClusterOptions | null);
+  if (cluster?.machine !== undefined) return runDirOf(cluster.machine.name);
   const hasContainers = cluster?.runtime === 'containerd' || cluster?.runtime === 'remote';
   return hasContainers ? containerNetwork({ ...cluster, nodes: 0 }).runFolder : undefined;
 }

@@ -9,7 +9,7 @@ import {
   subnetAt,
   type Cidr,
 } from '@naru/api';
-import { addressBlockOf, containerNetwork, sharedNetwork, type NetworkOptions } from './container-network.ts';
+import { addressBlockOf, sharedNetwork, type NetworkOptions } from './container-network.ts';
 import type { AddressRanges, ClusterOptions } from './options.ts';
 
 /** A node gets a /24 or a /64 of the pod range. */
@@ -37,8 +37,7 @@ export const listRanges = (ranges: AddressRanges): readonly AddressRange[] =>
   kinds.flatMap((kind) => parseCidrs(ranges[kind.option] ?? '').map((cidr) => ({ ...kind, cidr: maskedCidr(cidr) })));
 
 /** All ranges of a cluster, including the default ones. */
-export const rangesOf = (options: Omit<NetworkOptions, 'nodes'>): AddressRanges =>
-  onlyRanges(sharedNetwork(containerNetwork({ ...options, nodes: 0 })));
+export const rangesOf = (options: Omit<NetworkOptions, 'nodes'>): AddressRanges => onlyRanges(sharedNetwork(options));
 
 export const onlyRanges = (options: AddressRanges): AddressRanges =>
   Object.fromEntries(kinds.map(({ option }) => [option, options[option]]));
@@ -81,6 +80,8 @@ export function rangeProblems(options: ClusterOptions): readonly string[] {
     if (text === undefined) return [];
     if (options.runtime === 'process' || options.runtime === 'hollow')
       return `--${flag} requires a runtime that runs images; ${options.runtime} nodes use loopback addresses`;
+    if (option === 'nodeCidr' && options.hostNode === true)
+      return `--${flag} cannot be used with --host-node: the node has an address of the host`;
     const given = listRanges({ [option]: text });
     const problem =
       dualStackProblem(splitDualStack(text), 'CIDR') ??

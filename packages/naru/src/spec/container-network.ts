@@ -96,7 +96,7 @@ const UNUSED_OFFSET = 252;
 /** The API servers count down from here. */
 const APISERVER_OFFSET = 251;
 
-export type NetworkOptions = Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily'> &
+export type NetworkOptions = Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily' | 'hostNode'> &
   Partial<Pick<ClusterOptions, 'apiservers'>> &
   AddressRanges;
 
@@ -169,9 +169,11 @@ export function inClusterFamilies(
 /** The first element of a dual-stack list. */
 export const primaryOf = (list: string): string => splitDualStack(list)[0] ?? '';
 
-/** The settings that a node on another host needs. */
-export function sharedNetwork({ podCidr, serviceCidr, loadBalancerCidr, dnsServiceIp, links }: ContainerNetwork) {
-  return { podCidr, serviceCidr, loadBalancerCidr, nodeCidr: links.map((each) => each.nodeCidr).join(), dnsServiceIp };
+/** The settings that a node on another host needs. A cluster whose first machine is itself a node has no node range. */
+export function sharedNetwork(options: Omit<NetworkOptions, 'nodes'>) {
+  const { podCidr, serviceCidr, loadBalancerCidr, dnsServiceIp, links } = containerNetwork({ ...options, nodes: 0 });
+  const nodeCidr = links.map((each) => each.nodeCidr).join();
+  return { podCidr, serviceCidr, loadBalancerCidr, ...(options.hostNode !== true && { nodeCidr }), dnsServiceIp };
 }
 
 /** The host's address in the cluster's primary family, at which pods reach cluster-dns. */

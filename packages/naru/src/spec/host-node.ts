@@ -55,14 +55,13 @@ export const resourcesOf = (name: string): Pick<HostNode, 'name' | 'bridge' | 'r
 });
 
 /**
- * The node of a joined control-plane machine, or of `naru up --container-runtime-endpoint`. The latter has an address of its own, so
- * it survives a change of the host's network.
+ * The node of `naru up --host-node`, of a joined control-plane machine, or of `naru up --container-runtime-endpoint`. The last has an
+ * address of its own, so it survives a change of the host's network.
  */
-export function describeHostNode(options: ClusterOptions): LocalHostNode {
+export function describeHostNode(options: ClusterOptions): HostNode {
   const { dataDir, portBase, hostRuntime, registries, machine, listenIpv6 } = options;
-  const own = containerNetwork({ ...options, nodes: 0 });
-  const { hostInterface, hostAddress, links, runFolder, cgroup } = own;
-  const network = { ...sharedNetwork(own), ...(options.cni && { cni: options.cni }) };
+  const { hostInterface, hostAddress, links, runFolder, cgroup } = containerNetwork({ ...options, nodes: 0 });
+  const network = { ...sharedNetwork(options), ...(options.cni && { cni: options.cni }) };
   if (machine !== undefined)
     return {
       options: { dataDir, nodeIp: machine.address, nodeIpv6: listenIpv6, network, hostRuntime, registries },

@@ -29,7 +29,8 @@ export function withCheckedPool(
   networksOf: (address: string) => readonly Cidr[],
 ): ClusterOptions {
   const { place, nodes } = specOf(options);
-  const { loadBalancerPool = '', machine, machines, listen = machine?.address } = options;
+  const { loadBalancerPool = '', machine, machines } = options;
+  const listen = machine?.address ?? options.listen;
   if (loadBalancerPool === '') return { ...options, loadBalancerPool: undefined };
   if (place.kind !== 'local' || !['containerd', 'host'].includes(nodes.kind))
     throw new UsageError(POOL_NEEDS_CONTAINER_NODES);

@@ -55,7 +55,7 @@ export interface BackupOptions {
   readonly dir?: string | undefined;
 }
 
-/** The saved options of a control-plane machine that has joined. Such a machine is also a node, in the host's network. */
+/** The saved options of a control-plane machine that is also a node, in the host's network. */
 export interface JoinedMachineOptions {
   /** The name of the machine and of its Node. */
   readonly name: string;
@@ -101,7 +101,7 @@ export interface ClusterOptions extends RowOptions {
   readonly backups?: BackupOptions | undefined;
   /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
-  /** Set on a machine that `naru join --control-plane` has added. */
+  /** Set with `hostNode`, and on a machine that `naru join --control-plane` has added. */
   readonly machine?: JoinedMachineOptions | undefined;
   /** Set once the control plane is open to other machines. Saved in a file of its own, which the supervisor keeps current. */
   readonly machines?: MachineList | undefined;
@@ -114,6 +114,14 @@ export interface ClusterOptions extends RowOptions {
 }
 
 export const defaultOptions = { portBase: 6440, kv: 3, apiservers: 2, nodes: 2, runtime: 'process' } as const;
+
+/** Whether the nodes and pods reach external networks, and so resolve their names and pull images. */
+export const hasEgress = ({
+  egress,
+  runtime,
+  hostNode,
+}: Pick<ClusterOptions, 'egress' | 'runtime' | 'hostNode'>): boolean =>
+  egress === true || runtime === 'remote' || hostNode === true;
 
 export interface BackupSettings {
   readonly intervalMs: number;
@@ -187,6 +195,13 @@ export const optionFlags = {
       return typeof group === 'string' ? group : undefined;
     },
     description: `More hollow nodes: ${NODE_GROUP_SYNTAX}. Repeatable; replaces the saved groups. All nodes then share one process. With --runtime containerd, count=0 enables autoscaled nodes.`,
+  },
+  'host-node': {
+    option: 'hostNode',
+    isShared: true,
+    type: 'boolean',
+    description:
+      "Make this host the only node, with a containerd of its own, as on a server: hostNetwork pods, hostPorts and Services use the host's network. Requires root. The node has the --listen address, or else that of the default route.",
   },
   compact: {
     option: 'compact',
@@ -266,7 +281,7 @@ export const optionFlags = {
     check: (value) => (isIPv4(value) ? undefined : 'must be an IPv4 address'),
     type: 'string',
     description:
-      'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces.',
+      'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces. (default 0.0.0.0 with --host-node)',
   },
   'tls-san': {
     option: 'tlsSans',

@@ -33,7 +33,7 @@ import type { LocalHostNode } from './host-node.ts';
 import { withDirectories } from './node-directories.ts';
 import { containerNodeFlags, hostNodeSettings, nodeProcesses, type RuntimeSettings } from './node-processes.ts';
 import { passedSettings } from './option-rows.ts';
-import type { ClusterOptions, EtcdOptions } from './options.ts';
+import { hasEgress, type ClusterOptions, type EtcdOptions } from './options.ts';
 import { blockOf, machinePlacement, sharedNodesAddress, type Placement } from './placement.ts';
 import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT, portOffsets } from './ports.ts';
 import {
@@ -299,9 +299,6 @@ function clusterDnsAddress({ bindAddresses, options }: Placement): {
   return { host: bindAddresses.clusterDns, port: options.portBase + portOffsets.clusterDns };
 }
 
-/** Whether cluster-dns resolves names outside the cluster. */
-export const forwardsDns = ({ egress, runtime }: ClusterOptions): boolean => egress === true || runtime === 'remote';
-
 function clusterDnsProcess(base: Placement): ProcessSpec {
   const { host, port } = clusterDnsAddress(base);
   const health = healthAddress(base, portOffsets.clusterDnsHealth);
@@ -314,7 +311,7 @@ function clusterDnsProcess(base: Placement): ProcessSpec {
     'reuse-port': 'true',
     'cluster-ip': base.dnsServiceIp,
     hosts: hosts.join(),
-    ...(forwardsDns(base.options) ? { forward: '/etc/resolv.conf' } : {}),
+    ...(hasEgress(base.options) ? { forward: '/etc/resolv.conf' } : {}),
     'healthz-bind-address': health,
   };
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/readyz` };

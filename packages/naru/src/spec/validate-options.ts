@@ -30,9 +30,9 @@ export const loopbackServerOf = (etcd: EtcdOptions | undefined): string | undefi
   etcd?.servers.find((each) => /^(?:localhost|127\..*|\[::1\])$/u.test(new URL(each).hostname));
 
 /** Names the option that rules out a compact cluster, if there is one. */
-export function compactConflict({ kv, apiservers, etcd, machine, machines }: ClusterOptions): string | undefined {
+export function compactConflict({ kv, apiservers, etcd, machines }: ClusterOptions): string | undefined {
   if (etcd !== undefined) return 'an external etcd (--etcd-servers)';
-  if (machine !== undefined || machines !== undefined) return 'a control plane that is open to other machines';
+  if (machines !== undefined) return 'a control plane that is open to other machines';
   if (kv !== 1) return `${kv} store members (--kv, which is fixed when the cluster is created)`;
   return apiservers === 1 ? undefined : `${apiservers} API servers (--apiservers)`;
 }
@@ -133,10 +133,24 @@ function addonProblems(options: ClusterOptions): readonly Problem[] {
   ];
 }
 
-function machineProblems({ machine, machines, nodes, listen }: ClusterOptions): readonly Problem[] {
+function machineProblems({
+  machine,
+  machines,
+  nodes,
+  listen,
+  hostNode,
+  runtime,
+  egress,
+}: ClusterOptions): readonly Problem[] {
   const address = machines?.self.address ?? machine?.address;
   return [
-    machine && nodes !== 1 && `--nodes ${nodes}: a machine that has joined is one node; add others with \`naru join\``,
+    hostNode &&
+      (runtime === 'process' || runtime === 'hollow') &&
+      `--host-node cannot be used with --runtime ${runtime}`,
+    hostNode && egress === false && "--egress=false cannot be used with --host-node: the node uses the host's network",
+    machine &&
+      nodes !== 1 &&
+      `--nodes ${nodes}: ${hostNode ? 'with --host-node, this host' : 'a machine that has joined'} is one node; add others with \`naru join\``,
     address &&
       listen !== address &&
       listen !== ANY_ADDRESS &&

@@ -42,6 +42,8 @@ export async function resolveOptions(dataDir: string, chosen: ChosenOptions): Pr
     throw fixedOptionError(dataDir, 'ip-family', before.ipFamily ?? 'ipv4');
   if (before !== undefined && before.cni !== options.cni)
     throw fixedOptionError(dataDir, 'cni', before.cni ?? 'bridge');
+  if (before !== undefined && (before.hostNode === true) !== (options.hostNode === true))
+    throw fixedOptionError(dataDir, 'host-node', before.hostNode === true);
   return { ...options, machines: await readMachineList(dataDir) };
 }
 
@@ -54,10 +56,12 @@ export async function lastGoodOptions(dataDir: string): Promise<ClusterOptions |
   return made === undefined ? undefined : { ...merge(dataDir, {}, made), machines: await lastGoodMachineList(dataDir) };
 }
 
-export const fixedOptionError = (dataDir: string, flag: string, value: string | number): UsageError =>
-  new UsageError(
-    `--${flag} cannot be changed: the cluster in ${dataDir} was created with --${flag} ${value}; choose another --data-dir, or delete the cluster with \`naru reset\``,
+export function fixedOptionError(dataDir: string, flag: string, value: string | number | boolean): UsageError {
+  const how = typeof value === 'boolean' ? `${value ? 'with' : 'without'} it` : `with --${flag} ${value}`;
+  return new UsageError(
+    `--${flag} cannot be changed: the cluster in ${dataDir} was created ${how}; choose another --data-dir, or delete the cluster with \`naru reset\``,
   );
+}
 
 /**
  * Pods, Services and Nodes keep their addresses, so a cluster can only gain the ranges of a second family.
@@ -82,6 +86,7 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
     ...defaultOptions,
     ...(process.platform === 'darwin' && { portable: true, runtime: 'hollow', apiservers: 1 }),
     ...(chosen.runtime === 'remote' ? { nodes: 1 } : {}),
+    ...(chosen.hostNode === true ? { nodes: 1, runtime: 'containerd' } : {}),
     ...(chosen.nodeGroups && chosen.runtime !== 'containerd' ? { nodes: 0 } : {}),
     ...made,
     ...(chosen.compact === true ? { kv: made.kv ?? 1, apiservers: 1 } : {}),

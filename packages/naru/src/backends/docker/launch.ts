@@ -57,6 +57,7 @@ function resolveLaunchOptions({ record, dataDir }: DockerCluster, { chosen, node
   if (((chosen.runtime as string | undefined) ?? 'docker') !== 'docker')
     throw fixedOptionError(dataDir, 'runtime', 'docker');
   if (chosen.loadBalancerPool !== undefined) throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
+  if (chosen.hostNode === true) throw new UsageError('--host-node cannot be used with --runtime docker');
   const portBase = chosen.portBase ?? saved?.portBase ?? defaultOptions.portBase;
   if (saved !== undefined && portBase !== saved.portBase) throw fixedOptionError(dataDir, 'port-base', saved.portBase);
   const listen = (chosen.listen ?? saved?.listen) || undefined;

@@ -235,7 +235,7 @@ async function isSameJoin(request: JoinRequest, { dataDir, machine }: ClusterOpt
 async function checkRestart(request: JoinRequest, { dataDir, line, print }: CommandContext): Promise<void> {
   const options = await resolveOptions(dataDir, {});
   const { machine } = options;
-  if (machine === undefined)
+  if (machine === undefined || (options.hostNode === true && options.machines === undefined))
     throw new UsageError(`--data-dir: ${dataDir} already contains a cluster; choose another directory`);
   if (request.server === undefined && formatFlags(line.flags, startFlags).length === 0) return;
   // After a restore, the machine has a control plane of its own.

@@ -9,7 +9,7 @@ import { memoryLimitBytes } from '../../base/machine-memory.ts';
 import { superviseInBackground } from '../../daemon/background.ts';
 import { superviseCluster, supervisedCluster } from '../../daemon/cluster-daemon.ts';
 import { backgroundLines, printReady } from '../../daemon/start-banner.ts';
-import { networksOf, withListenIpv6 } from '../../host/host-addresses.ts';
+import { networksOf, withHostNode, withListenIpv6 } from '../../host/host-addresses.ts';
 import { refuseOtherOwner } from '../../host/machine-claim.ts';
 import { imageAdvice } from '../../host/image-advice.ts';
 import { requireIngressProxy } from '../../host/ingress-proxy.ts';
@@ -46,12 +46,13 @@ async function resolveStart(
   { chosen, readOthers, hostRuntime }: UpRequest,
   { dataDir, env }: CommandContext,
 ): Promise<ClusterOptions> {
-  const requested = await resolveOptions(dataDir, {
+  const merged = await resolveOptions(dataDir, {
     ...chosen,
     ...(await readOthers?.()),
     launcher: launcherSettings(env),
   });
-  validatePlatform(requested);
+  validatePlatform(merged);
+  const requested = withHostNode(merged);
   checkMachine(requested);
   const options = withListenIpv6(await withRootless(requested, env));
   const endpoint = chooseHostRuntime(hostRuntime, options.hostRuntime) !== undefined;

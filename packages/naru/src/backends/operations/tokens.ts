@@ -21,7 +21,7 @@ import {
 } from '../../membership/joining/cluster-objects.ts';
 import { caCertHash } from '../../membership/joining/discovery.ts';
 import { damagedCredentials, parses, readPem } from '../../pki/pem-files.ts';
-import { containerNetwork, sharedNetwork } from '../../spec/container-network.ts';
+import { sharedNetwork } from '../../spec/container-network.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { saveOptions } from '../../state/saved-options.ts';
 import type { TokenRequest } from '../backend.ts';
@@ -49,10 +49,10 @@ export interface JoinableCluster extends ClusterSettings {
 /** Describes a cluster started by `naru up`. @throws UsageError if other hosts cannot join it */
 export function ownCluster(topology: Topology): JoinableCluster {
   const { options, nodes, apiserverPort, pki } = topology;
-  const address = options.machines?.self.address ?? addressesOf(options.listen)[0];
+  const address = options.machines?.self.address ?? options.machine?.address ?? addressesOf(options.listen)[0];
   if (!topology.expectsJoinedNodes || address === undefined)
     throw new UsageError(
-      'other hosts can only join a cluster started with `naru up --runtime containerd --listen ADDRESS`, as root',
+      'other hosts can only join a cluster started with `naru up --host-node` or `naru up --runtime containerd --listen ADDRESS`, as root',
     );
   const { ipFamily, listenIpv6, machine } = options;
   if (ipFamily !== undefined && listenIpv6 === undefined) throw missingIpv6(address);
@@ -61,7 +61,7 @@ export function ownCluster(topology: Topology): JoinableCluster {
     server: `https://${address}:${apiserverPort}`,
     pki,
     topology,
-    network: { ...sharedNetwork(containerNetwork(options)), nodeGateway, cni: options.cni },
+    network: { ...sharedNetwork(options), ...(options.hostNode !== true && { nodeGateway }), cni: options.cni },
     registries: options.registries,
     async open() {
       if (nodes.kind === 'containerd') await openToJoinedHosts(nodes.network, options.listen ?? '');

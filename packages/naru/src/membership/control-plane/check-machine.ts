@@ -11,8 +11,8 @@ import { ANY_ADDRESS } from '../../spec/ports.ts';
  * Checks that a machine can still play its part in the control plane.
  * @throws RefusedError
  */
-export function checkMachine({ dataDir, machine, machines }: ClusterOptions): void {
-  const address = machines?.self.address ?? machine?.address;
+export function checkMachine({ dataDir, machine, machines, hostNode }: ClusterOptions): void {
+  const address = machines?.self.address ?? (hostNode === true ? undefined : machine?.address);
   if (address === undefined) return;
   // A machine on its own replaces a missing key, but the other machines would not trust the new one.
   const lost = keyFiles.find((name) => name.endsWith('.key') && !existsSync(join(dataDir, files.pki, name)));

@@ -16,8 +16,8 @@ import {
   settingName,
 } from '../../spec/extra-config.ts';
 import { isInherited } from '../../spec/option-rows.ts';
-import { optionTable, type ClusterOptions } from '../../spec/options.ts';
-import { forwardsDns, type Topology } from '../../spec/topology.ts';
+import { hasEgress, optionTable, type ClusterOptions } from '../../spec/options.ts';
+import type { Topology } from '../../spec/topology.ts';
 
 /** Where a joined machine keeps the TLS files of an external etcd, relative to `pki`. */
 export const etcdFiles = {
@@ -72,7 +72,7 @@ export async function collectInvitation({ pki, options }: Topology): Promise<Inv
       ...(Object.fromEntries(shared) as Partial<ClusterOptions>),
       portBase,
       backups,
-      egress: forwardsDns(options),
+      egress: hasEgress(options),
       extraConfig,
     },
     etcdServers: etcd?.servers,
