@@ -141,6 +141,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'errors.ts',
     'abort.ts',
     'operation-queue.ts',
+    'concurrency-limit.ts',
     'kubelet-metrics.ts',
     'runtime-service.ts',
     'plan',

@@ -17,7 +17,7 @@ import {
   type RestClientOptions,
 } from '@naru/client';
 import { DynamicTls, type Environment, type TlsMaterial } from '@naru/component';
-import { concurrencyLimit } from './node/concurrency-limit.ts';
+import { concurrencyLimit } from './concurrency-limit.ts';
 import { heartbeatTimeoutMs } from './node/node-agent.ts';
 import { Kubelet, type SharedParts } from './kubelet.ts';
 import type { NodeOptions, RunningKubelet } from './server.ts';

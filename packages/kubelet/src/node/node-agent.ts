@@ -13,7 +13,7 @@ import {
 } from '@naru/api';
 import { withoutManagedFields, type Client, type EventRecorder, type Informer } from '@naru/client';
 import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
-import { unlimited, type ConcurrencyLimit } from './concurrency-limit.ts';
+import { unlimited, type ConcurrencyLimit } from '../concurrency-limit.ts';
 import { adoptedStatus, missingMetadata, withinPodCIDR } from '../plan/hollow-node-status.ts';
 import {
   newNode,
