@@ -17,6 +17,7 @@ const directUsers: Readonly<Record<string, readonly string[]>> = {
     'volume/csi/volume-records.ts',
     'volume/empty-dir.ts',
     'volume/local-volumes.ts',
+    'volume/nfs-plugin.ts',
     'volume/volume-directories.ts',
     'volume/volume-manager.ts',
   ],

@@ -3,6 +3,7 @@ export * from './conversion.ts';
 export * from './cron-schedule.ts';
 export * from './decode.ts';
 export * from './discovery.ts';
+export * from './docker-config.ts';
 export * from './duplicate-fields.ts';
 export * from './equality.ts';
 export * from './extended-resources.ts';

@@ -8,6 +8,9 @@ import { parseQuantity, type Quantity } from './quantity.ts';
 /** The built-in provisioner, whose volumes are directories on nodes. */
 export const LOCAL_PROVISIONER = 'naru.dev/local';
 
+/** The names of the directories that hold its volumes: in the kubelet's root directory, and in `--local-volume-dir`. */
+export const localVolumeDirectories = { inRootDir: 'local-volumes', onDisk: 'naru-volumes' } as const;
+
 export const volumeAnnotations = {
   /** On a claim: its binding was completed at some point. */
   bindCompleted: 'pv.kubernetes.io/bind-completed',

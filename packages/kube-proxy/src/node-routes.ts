@@ -1,7 +1,7 @@
 import { familyOf, findOfFamily, isFakeNode, nodes, podCIDRsOf, type Node } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { missingRoutes, removeRoutes, runProgram, setRoute } from '@naru/node';
+import { missingRoutes, nextHop, removeRoutes, setRoute } from '@naru/node';
 import { checkedRange, checkedUnicastAddress } from './plan/checked-values.ts';
 
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
@@ -35,12 +35,6 @@ function routesToPods(all: readonly Node[], nodeName: string): readonly Route[] 
       return podCIDR === undefined || node === undefined ? [] : [{ podCIDR, node }];
     });
   });
-}
-
-/** The next hop toward an address: its gateway, or the address itself if it is directly reachable. */
-async function nextHop(address: string): Promise<string> {
-  const { stdout } = await runProgram('ip', ['-o', 'route', 'get', address]);
-  return / via (\S+)/u.exec(stdout)?.[1] ?? address;
 }
 
 /**

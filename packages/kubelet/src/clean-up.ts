@@ -7,7 +7,7 @@ import { unlessAborted } from './abort.ts';
 import { VolumeStuckError } from './errors.ts';
 import { CsiDrivers } from './volume/csi/csi-drivers.ts';
 import { hasCsiVolumes } from './volume/csi/csi-plugin.ts';
-import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './volume/local-volumes.ts';
+import { LocalVolumes } from './volume/local-volumes.ts';
 import { NodeStopper, type StoppingVolumes } from './node/node-stopper.ts';
 import { StopReporter } from './node/stop-reporter.ts';
 import { PluginWatcher } from './plugins/plugin-watcher.ts';
@@ -109,7 +109,7 @@ function openCsi(
     drivers,
     signal,
     objects: new ObjectCache({ client, clock, random, logger, onChange: () => undefined }),
-    localVolumes: new LocalVolumes(join(rootDir, LOCAL_VOLUMES_DIRECTORY)),
+    localVolumes: new LocalVolumes(options),
     node: () => undefined,
     reportInUse: async () => {},
     onChange: () => undefined,

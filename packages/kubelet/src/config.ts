@@ -35,8 +35,6 @@ const fixedValues: ReadonlyMap<string, unknown> = new Map(
   Object.entries({
     ...restrictions,
     configMapAndSecretChangeDetectionStrategy: 'Watch',
-    containerLogMaxFiles: 5,
-    containerLogMaxSize: '10Mi',
     cpuCFSQuota: true,
     cpuCFSQuotaPeriod: '100ms',
     cpuManagerPolicy: 'none',

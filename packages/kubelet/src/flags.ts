@@ -37,6 +37,7 @@ import {
 } from '@naru/component';
 import { cgroupFlags, cgroupOptions, checkHost } from './cgroup-flags.ts';
 import type { CleanupCommandOptions } from './cleanup-command.ts';
+import { logFlags, logRotationOf } from './log-flags.ts';
 import { defaultNodeIP } from './node/default-node-ip.ts';
 import type { EvictionPolicy } from './node/eviction-manager.ts';
 import type { ShutdownPolicy } from './node/shutdown-manager.ts';
@@ -90,6 +91,12 @@ export const flags = {
     type: 'string',
     description:
       'Directory for container logs; with a CRI runtime, they are linked from /var/log/containers. Default: a directory in --root-dir, which pods see at /var/log/pods.',
+  },
+  ...logFlags,
+  'local-volume-dir': {
+    type: 'string',
+    description:
+      'Directory, such as the mount point of a second disk, whose subdirectory naru-volumes holds new volumes of the built-in provisioner. That subdirectory must exist. Default: they are in --root-dir.',
   },
   address: { type: 'string', description: 'IP address that the kubelet API listens on; default: --node-ip.' },
   port: {
@@ -154,6 +161,15 @@ export const flags = {
     type: 'boolean',
     default: false,
     description: 'Exclude imported, tagged images from garbage collection, because they may not be in any registry.',
+  },
+  'serialize-image-pulls': {
+    type: 'boolean',
+    description: 'Pull one image at a time; default: true, unless --max-parallel-image-pulls is above 1.',
+  },
+  'max-parallel-image-pulls': {
+    type: 'integer',
+    min: 1,
+    description: 'Number of images to pull at once; default: no limit with --serialize-image-pulls=false.',
   },
   'image-advice': {
     type: 'string',
@@ -457,7 +473,11 @@ function imageOptions(values: Values) {
   const [high, low] = [values['image-gc-high-threshold'], values['image-gc-low-threshold']];
   if (low >= high)
     throw invalidArgument('image-gc-low-threshold', String(low), 'must be below --image-gc-high-threshold');
+  const { 'max-parallel-image-pulls': pulls, 'serialize-image-pulls': isSerial } = values;
+  if (isSerial === true && (pulls ?? 1) > 1)
+    throw new UsageError('--max-parallel-image-pulls cannot be larger than 1 unless --serialize-image-pulls is false');
   return {
+    maxParallelPulls: pulls ?? (isSerial === false ? Infinity : 1),
     imageGC: {
       highThresholdPercent: high,
       lowThresholdPercent: low,
@@ -550,6 +570,8 @@ function nodeOptions(values: Values) {
     podCIDR,
     cniConfigFile: values['cni-config-file'] ? resolve(values['cni-config-file']) : undefined,
     podLogsDir: values['pod-logs-dir'] ? resolve(values['pod-logs-dir']) : undefined,
+    logRotation: logRotationOf(values),
+    localVolumeDir: values['local-volume-dir'] ? resolve(values['local-volume-dir']) : undefined,
     ...runtime,
     ...imageOptions(values),
     ...sharedRuntimeOptions(values),

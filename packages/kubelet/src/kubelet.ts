@@ -51,7 +51,7 @@ import type { PodWorkers } from './pod/pod-workers.ts';
 import { StatusManager } from './pod/status-manager.ts';
 import type { SharedRuntimeOptions } from './runtime/cri/shared-runtime.ts';
 import type { SharedHostOptions } from './volume/node-paths.ts';
-import { openRuntime, type OpenedRuntime, type RuntimeName } from './runtime/open-runtime.ts';
+import { openRuntime, type OpenRuntimeOptions, type OpenedRuntime, type RuntimeName } from './runtime/open-runtime.ts';
 import type { RuntimeParts } from './runtime/runtime-parts.ts';
 import type { StoredImage } from './runtime-service.ts';
 import { KubeletAuthorizer } from './server/kubelet-authorizer.ts';
@@ -112,6 +112,12 @@ export interface KubeletOptions extends SharedRuntimeOptions, SharedHostOptions 
   readonly rootDir: string;
   /** The directory of the pods' logs. Default: `pod-logs` in `rootDir`. */
   readonly podLogsDir?: string | undefined;
+  /** Default: upstream's. */
+  readonly logRotation?: OpenRuntimeOptions['logRotation'];
+  /** `--local-volume-dir`. */
+  readonly localVolumeDir?: string | undefined;
+  /** The number of images that are pulled at once. Default: 1. */
+  readonly maxParallelPulls?: number;
   /** The IP address that the kubelet API listens on. */
   readonly address: string;
   readonly port: number;

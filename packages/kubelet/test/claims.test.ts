@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import type { KubeObject, PersistentVolume, PersistentVolumeClaim, Pod } from '@naru/api';
 import { unprivileged } from '@naru/testkit';
-import { LocalVolumes } from '../src/volume/local-volumes.ts';
 import { devicesOf } from '../src/pod/container-mounts.ts';
 import { TestNode } from './support/test-node.ts';
 
@@ -93,12 +92,7 @@ await t.test('a claim resolves to its volume, or the pod waits with an event', a
       mount,
       /^MountVolume\.NodeAffinity check failed for volume "v" : no matching NodeSelectorTerms$/u,
     ],
-    [
-      'no plugin supports the volume',
-      [claim(), volume({ nfs: { server: 's', path: '/' } })],
-      mount,
-      /no volume plugin matched/u,
-    ],
+    ['no plugin supports the volume', [claim(), volume({ fc: { wwids: ['a'] } })], mount, /no volume plugin matched/u],
     [
       'a Filesystem volume is used as a device',
       [claim(), volume({ local: { path } })],
@@ -118,8 +112,7 @@ await t.test('a claim resolves to its volume, or the pod waits with an event', a
 
 await t.test('a pod starts when its claim is bound, and leaves its data', async (t) => {
   await using node = new TestNode();
-  const local = new LocalVolumes(join(node.dir, 'local-volumes'));
-  const path = local.create('v');
+  const path = mkdtempSync(join(node.dir, 'volume-'));
   node.putObject(claim({ status: { phase: 'Pending' } }));
   node.putObject(volume({ local: { path } }));
   await node.start();
@@ -139,7 +132,7 @@ await t.test('a pod starts when its claim is bound, and leaves its data', async 
 
 await t.test('a ReadWriteOncePod volume is not mounted again until its force-deleted pod has stopped', async (t) => {
   await using node = new TestNode();
-  const path = new LocalVolumes(join(node.dir, 'local-volumes')).create('v');
+  const path = mkdtempSync(join(node.dir, 'volume-'));
   const create = (): Pod =>
     node.create('p', { volumes, containers: [{ name: 'main', image: 'host', command: ['x'], ...mount }] });
   const replace = (): void => {

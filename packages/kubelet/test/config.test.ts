@@ -109,6 +109,33 @@ await t.test(
   },
 );
 
+await t.test('the settings for log rotation and parallel pulls apply, with the rules of Kubernetes', async (t) => {
+  const optionsOf = (fields: object, ...argv: readonly string[]) =>
+    toCleanupOptions(parse({ failSwapOn: false, ...fields }, ...argv).values);
+  const logs = {
+    containerLogMaxSize: '1Mi',
+    containerLogMaxFiles: 2,
+    containerLogMaxWorkers: 3,
+    containerLogMonitorInterval: '4s',
+  };
+  t.match(optionsOf(logs), { logRotation: { maxBytes: 1 << 20, maxFiles: 2, maxWorkers: 3, intervalMs: 4000 } });
+  t.match(optionsOf(logs, '--container-log-max-size=-1'), { logRotation: { maxBytes: Infinity } });
+  for (const [fields, maxParallelPulls] of [
+    [{}, 1],
+    [{ maxParallelImagePulls: 3 }, 3],
+    [{ serializeImagePulls: false }, Infinity],
+  ] as const)
+    t.match(optionsOf(fields), { maxParallelPulls });
+  for (const [fields, message] of [
+    [{ serializeImagePulls: true, maxParallelImagePulls: 2 }, /cannot be larger than 1/u],
+    [{ maxParallelImagePulls: 0 }, /at least 1/u],
+    [{ containerLogMaxFiles: 1 }, /at least 2/u],
+    [{ containerLogMaxSize: '10 MB' }, /must be a quantity/u],
+    [{ containerLogMonitorInterval: '1s' }, /at least 3s/u],
+  ] as const)
+    t.throws(() => optionsOf(fields), { name: 'UsageError', message });
+});
+
 await t.test('unknown and unimplemented fields are reported, unless they ask for nothing new', async (t) => {
   const { ignored } = parse({
     failSwapon: false,

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import type { Pod, Secret, Stored } from '@naru/api';
 import { importMarkerOf } from '@naru/node';
-import { VirtualClock } from '@naru/testkit';
+import { settle, VirtualClock } from '@naru/testkit';
 import type { StartError } from '../src/errors.ts';
 import { registryCredentials } from '../src/plan/registry-credentials.ts';
 import type { RecordedImages } from '../src/pod/image-pull-records.ts';
@@ -29,7 +29,7 @@ class ImageNode {
     this.#puller = this.restart();
   }
 
-  restart(): ImagePuller {
+  restart(maxParallel = 1): ImagePuller {
     const images: RecordedImages = {
       imageStatus: async (name) => {
         const id = this.ids.get(name) ?? this.ids.values().find((each) => each === name);
@@ -48,7 +48,8 @@ class ImageNode {
       const data = { '.dockerconfigjson': Buffer.from(JSON.stringify(config)).toString('base64') };
       return { apiVersion: 'v1', kind: 'Secret', metadata: { name, uid: name }, data };
     };
-    this.#puller = new ImagePuller({ images, objects: { secret }, clock: new VirtualClock(), rootDir: this.rootDir });
+    const { rootDir } = this;
+    this.#puller = new ImagePuller({ images, objects: { secret }, clock: new VirtualClock(), rootDir, maxParallel });
     return this.#puller;
   }
 
@@ -256,4 +257,22 @@ await t.test('a failed pull has the advice only if its registry is unreachable',
       await pullEvent(async () => await Promise.reject(new Error(error))),
       `Failed to pull image "nginx": ${error}${advice}`,
     );
+});
+
+await t.test('pulls overlap up to the limit, and an image stays private during and after them', async (t) => {
+  const node = nodeWithSecrets(t);
+  node.restart(2);
+  const finishers: (() => void)[] = [];
+  node.afterStoring = async () => await new Promise((resolve) => finishers.push(resolve));
+  const pulls = [node.start(PRIVATE, { secret: 'own' }), node.start(PUBLIC), node.start(PUBLIC, { policy: 'Always' })];
+  await settle();
+  t.equal(finishers.length, 2);
+  finishers[1]?.();
+  await settle();
+  t.equal(finishers.length, 3, 'the third pull starts while the first still runs');
+  t.equal(await node.start(PRIVATE, { policy: 'Never' }), 'ErrImageNeverPull');
+  for (const finish of finishers) finish();
+  t.same(await Promise.all(pulls), ['pulled', 'pulled', 'pulled']);
+  t.equal(await node.start(PRIVATE, { policy: 'Never' }), 'ErrImageNeverPull');
+  t.equal(await node.start(PRIVATE, { secret: 'own' }), 'present');
 });

@@ -5,6 +5,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -13,13 +14,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { LOCAL_PROVISIONER, volumeAnnotations, type PersistentVolume } from '@naru/api';
+import { systemClock } from '@naru/component';
+import { VolumeAccess } from '../src/volume/access/volume-access.ts';
 import { LocalVolumes } from '../src/volume/local-volumes.ts';
 import { hollowLocalVolumes } from '../src/runtime/hollow/hollow-parts.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'kubelet-local-volumes-'));
 t.teardown(() => rmSync(scratch, { recursive: true, force: true }));
 
-const volumesIn = (root: string): LocalVolumes => new LocalVolumes(join(scratch, root, 'local-volumes'));
+function volumesIn(root: string, localVolumeDir?: string): LocalVolumes {
+  const rootDir = join(scratch, root);
+  return new LocalVolumes({ rootDir, localVolumeDir, access: new VolumeAccess({ rootDir, clock: systemClock }) });
+}
 
 const volumeAt = (path: string, provisioner?: string): PersistentVolume => ({
   apiVersion: 'v1',
@@ -33,21 +39,21 @@ const volumeAt = (path: string, provisioner?: string): PersistentVolume => ({
 
 await t.test('volumes are created and deleted by name', async (t) => {
   const local = volumesIn('plain');
-  const path = local.create('a');
+  const path = await local.create('a');
   t.equal(statSync(path).mode & 0o777, 0o777);
   writeFileSync(join(path, 'kept'), '');
-  t.equal(local.create('a'), path);
+  t.equal(await local.create('a'), path);
   t.same(readdirSync(path), ['kept']);
   mkdirSync(join(path, 'read-only', 'below'), { recursive: true });
   chmodSync(join(path, 'read-only'), 0o500);
   await local.delete('a');
   await local.delete('a');
   t.notOk(existsSync(path));
-  t.notOk(existsSync(hollowLocalVolumes(scratch).create('b')));
+  t.notOk(existsSync(await hollowLocalVolumes(scratch).create('b')));
 });
 
 await t.test('a copied root directory uses and deletes only its own volumes', async (t) => {
-  const original = volumesIn('original').create('a');
+  const original = await volumesIn('original').create('a');
   cpSync(join(scratch, 'original'), join(scratch, 'copy'), { recursive: true });
   const copy = volumesIn('copy');
   const own = join(scratch, 'copy', 'local-volumes', 'a');
@@ -62,4 +68,23 @@ await t.test('a copied root directory uses and deletes only its own volumes', as
   t.equal(copy.pathOf(volumeAt(original)), original, "a user's volume is not redirected");
   t.equal(copy.pathOf(volumeAt(original, 'example.com/local')), original, "nor is another provisioner's");
   t.equal(copy.pathOf(volumeAt('/mnt/a', LOCAL_PROVISIONER)), '/mnt/a', 'nor one that only kept the annotation');
+});
+
+await t.test('with a second disk, new volumes go there, and older ones are found in either place', async (t) => {
+  const disk = join(scratch, 'disk');
+  const parent = join(disk, 'naru-volumes');
+  const old = await volumesIn('grown').create('old');
+  const local = volumesIn('grown', disk);
+  mkdirSync(join(disk, 'new'), { recursive: true });
+  const unmounted = { message: `${parent} does not exist; mount its disk, or create the directory` };
+  await t.rejects(local.create('new'), unmounted);
+  await t.rejects(local.delete('new'), unmounted);
+  mkdirSync(parent);
+  t.equal(await local.create('new'), join(parent, 'new'));
+  t.equal(local.pathOf(volumeAt('/other-mount/naru-volumes/new', LOCAL_PROVISIONER)), join(parent, 'new'));
+  t.equal(local.pathOf(volumeAt(old, LOCAL_PROVISIONER)), old);
+  renameSync(old, join(parent, 'old'));
+  t.equal(local.pathOf(volumeAt(old, LOCAL_PROVISIONER)), join(parent, 'old'));
+  for (const name of ['old', 'new']) await local.delete(name);
+  t.same(readdirSync(disk, { recursive: true, encoding: 'utf8' }).toSorted(), ['naru-volumes', 'new']);
 });

@@ -39,13 +39,13 @@ export { endGuarded, guardScript, guardTemporary, spawnGuarded } from './parent-
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
 export { readOrEmpty } from './read-or-empty.ts';
 export { removeFolder, removeTree } from './remove-tree.ts';
-export { missingRoutes, removeRoutes, ROUTE_PROTOCOL, setRoute, type Route } from './routes.ts';
+export { missingRoutes, nextHop, removeRoutes, ROUTE_PROTOCOL, setRoute, type Route } from './routes.ts';
 export { readSandboxAddresses, recordSandboxAddress, watchSandboxAddresses } from './sandbox-addresses.ts';
 export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slices.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
 export { findProxy, nativeProxies, type FoundProxy, type NativeProxyName } from './native-proxies.ts';
 export { findProgram, hasProgram, withSystemPath } from './programs.ts';
-export { BULK_TIMEOUT_MS, runProgram, streamProgram, tryProgramSync, type ProgramError } from './run-program.ts';
+export { BULK_TIMEOUT_MS, ProgramError, runProgram, streamProgram, tryProgramSync } from './run-program.ts';
 
 // Released exports that have moved. Import them from @naru/api.
 export { DEFAULT_REGISTRY, locateImage, parseImage } from '@naru/api/image-reference';

@@ -39,3 +39,9 @@ export async function missingRoutes<T extends { readonly cidr: string; readonly 
 export async function removeRoutes(cidr: string): Promise<void> {
   await ipRoute(cidr, 'flush', 'table', 'all', 'root', cidr);
 }
+
+/** The next hop toward an address: its gateway, or the address itself if it is directly reachable. */
+export async function nextHop(address: string): Promise<string> {
+  const { stdout } = await runProgram('ip', ['-o', 'route', 'get', address]);
+  return / via (\S+)/u.exec(stdout)?.[1] ?? address;
+}

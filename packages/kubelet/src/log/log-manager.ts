@@ -1,23 +1,43 @@
-import { existsSync, lstatSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import {
+  createReadStream,
+  createWriteStream,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+} from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import type { Clock, Logger } from '@naru/component';
+import { concurrencyLimit } from '../concurrency-limit.ts';
 import type { RuntimeService } from '../runtime-service.ts';
 
-interface LogManagerOptions {
+export interface LogRotationPolicy {
+  /** The size at which a log is rotated. */
+  readonly maxBytes: number;
+  /** Files kept per container, including the current one. */
+  readonly maxFiles: number;
+  /** How many logs are rotated at once. */
+  readonly maxWorkers: number;
+  readonly intervalMs: number;
+}
+
+/** Upstream's defaults. */
+export const defaultLogRotation: LogRotationPolicy = {
+  maxBytes: 10 << 20,
+  maxFiles: 5,
+  maxWorkers: 1,
+  intervalMs: 10_000,
+};
+
+interface LogManagerOptions extends Partial<LogRotationPolicy> {
   readonly runtime: RuntimeService;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
-  /** The size at which a log is rotated (upstream's containerLogMaxSize); default 10 MiB. */
-  readonly maxBytes?: number;
-  /** Files kept per container, including the current one (upstream's containerLogMaxFiles); default 5. */
-  readonly maxFiles?: number;
 }
-
-/** Upstream's containerLogMonitorInterval. */
-const PERIOD_MS = 10_000;
-const MAX_BYTES = 10 * 1024 * 1024;
-const MAX_FILES = 5;
 
 /** The names of a log's rotated files, oldest first. They are in the same directory and have a timestamp suffix. */
 function rotatedLogs(path: string): string[] {
@@ -33,38 +53,61 @@ export function removeLogs(path: string): void {
   for (const name of [basename(path), ...rotatedLogs(path)]) rmSync(join(dirname(path), name), { force: true });
 }
 
-/** Rotates container logs: renames an oversized log, has the runtime reopen it, and deletes the oldest rotated files. A deleted log is reopened too. */
+/** Replaces a rotated file with FILE.gz. */
+async function compress(path: string, signal: AbortSignal): Promise<void> {
+  const { createGzip } = process.getBuiltinModule('node:zlib');
+  const temporary = `${path}.tmp`;
+  try {
+    const { mode } = lstatSync(path);
+    await pipeline(createReadStream(path), createGzip(), createWriteStream(temporary, { mode }), { signal });
+    renameSync(temporary, `${path}.gz`);
+    rmSync(path, { force: true });
+  } finally {
+    rmSync(temporary, { force: true });
+  }
+}
+
+/**
+ * Rotates container logs: renames an oversized log, has the runtime reopen it, deletes the oldest rotated files, and compresses all
+ * but the newest, which a log collector may still be reading. A deleted log is reopened too.
+ */
 export class LogManager {
-  readonly #options: LogManagerOptions;
+  readonly #options: LogManagerOptions & LogRotationPolicy;
 
   constructor(options: LogManagerOptions) {
-    this.#options = options;
+    this.#options = { ...defaultLogRotation, ...options };
   }
 
   start(): void {
-    const { clock, logger, signal } = this.#options;
+    const { clock, logger, signal, intervalMs } = this.#options;
     const tick = (): void => {
       if (signal.aborted) return;
       this.rotateAll()
         .catch((error: unknown) => logger.warn({ err: error }, 'failed to rotate container logs'))
-        .finally(() => clock.after(PERIOD_MS, tick));
+        .finally(() => clock.after(intervalMs, tick));
     };
-    clock.after(PERIOD_MS, tick);
+    clock.after(intervalMs, tick);
   }
 
   /** A failure is logged, and does not affect the other containers' logs. */
   async rotateAll(): Promise<void> {
-    const { runtime, logger } = this.#options;
-    for (const { id, state, logPath } of await runtime.listContainers()) {
-      if (state !== 'CONTAINER_RUNNING' || logPath === '') continue;
-      await this.#rotateIfLarge(id, logPath).catch((error: unknown) =>
-        logger.warn({ err: error, path: logPath }, 'failed to rotate container log'),
-      );
-    }
+    const { runtime, logger, maxWorkers } = this.#options;
+    const limit = concurrencyLimit(maxWorkers);
+    const running = (await runtime.listContainers()).filter(
+      ({ state, logPath }) => state === 'CONTAINER_RUNNING' && logPath !== '',
+    );
+    await Promise.all(
+      running.map(
+        async ({ id, logPath }) =>
+          await limit(async () => await this.#rotateIfLarge(id, logPath)).catch((error: unknown) =>
+            logger.warn({ err: error, path: logPath }, 'failed to rotate container log'),
+          ),
+      ),
+    );
   }
 
   async #rotateIfLarge(id: string, path: string): Promise<void> {
-    const { runtime, clock, maxBytes = MAX_BYTES } = this.#options;
+    const { runtime, clock, maxBytes } = this.#options;
     const stats = lstatSync(path, { throwIfNoEntry: false });
     // Someone deleted the log, or the kubelet was killed between the rename and the reopen.
     if (stats === undefined) {
@@ -72,7 +115,7 @@ export class LogManager {
       return await runtime.reopenContainerLog(id);
     }
     // cri-dockerd cannot reopen logs. It links to Docker's own file, which Docker rotates.
-    if (!stats.isFile() || stats.size <= maxBytes) return;
+    if (!stats.isFile() || stats.size < maxBytes) return;
     const now = new Date(clock.now()).toISOString();
     const renamed = `${path}.${now.replaceAll(/[-:]|\..*/gu, '').replace('T', '-')}`;
     renameSync(path, renamed);
@@ -83,8 +126,19 @@ export class LogManager {
       if (!existsSync(path)) renameSync(renamed, path);
       throw error;
     }
-    const rotated = rotatedLogs(path);
-    const tooMany = rotated.length + 1 - (this.#options.maxFiles ?? MAX_FILES);
-    for (const name of rotated.slice(0, Math.max(0, tooMany))) rmSync(join(dirname(path), name), { force: true });
+    await this.#archive(path, renamed);
+  }
+
+  /** Deletes before it compresses, so that it also frees a full disk. */
+  async #archive(path: string, newest: string): Promise<void> {
+    const { maxFiles, signal } = this.#options;
+    const older = rotatedLogs(path)
+      .map((name) => join(dirname(path), name))
+      .filter((each) => each !== newest);
+    // An interrupted compression leaves its temporary file, or its source.
+    const complete = older.filter((each) => !each.endsWith('.tmp') && !older.includes(`${each}.gz`));
+    const kept = complete.slice(Math.max(0, complete.length - (maxFiles - 2)));
+    for (const each of older) if (!kept.includes(each)) rmSync(each, { force: true });
+    for (const each of kept) if (!each.endsWith('.gz')) await compress(each, signal);
   }
 }

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fullImageName, isJsonObject, repositoryOf } from '@naru/api';
 import { writeDurablySync } from '@naru/component';
 import { importedNames } from '@naru/node';
+import { concurrencyLimit } from '../concurrency-limit.ts';
 import type { PullCredential } from '../plan/registry-credentials.ts';
 import type { ImageService, ImageStore } from '../runtime-service.ts';
 
@@ -62,12 +63,18 @@ export const wasPulled = (rootDir: string, id: string): boolean => existsSync(jo
 export class ImagePullRecords {
   readonly #images: RecordedImages;
   readonly #pulledDir: string;
-  readonly #intentPath: string;
+  /** Has a file `pulling…` for each intent. */
+  readonly #dir: string;
+  /** The intent files of the pulls in progress. */
+  readonly #active = new Set<string>();
+  /** Pulls may overlap, but their bookkeeping must not: one would delete the record of an image that another has just stored. */
+  readonly #exclusively = concurrencyLimit(1);
+  #pulls = 0;
 
   constructor(images: RecordedImages, rootDir: string) {
     this.#images = images;
     this.#pulledDir = pulledDirOf(rootDir);
-    this.#intentPath = join(rootDir, 'image-pulls', 'pulling');
+    this.#dir = join(rootDir, 'image-pulls');
   }
 
   /** Whether a pod may use a present image without a pull. `credentials` is called only for a private image. */
@@ -76,7 +83,7 @@ export class ImagePullRecords {
     credentials: () => Promise<readonly PullCredential[]>,
   ): Promise<boolean> {
     const recorded = this.#grantsOf(id);
-    if (recorded === undefined) return (await this.#unrecordedId()) !== id;
+    if (recorded === undefined) return !(await this.#isUnrecorded(id)) && this.#grantsOf(id) === undefined;
     const grants = recorded.filter(({ repository }) => repositoryOf(repository) === repositoryOf(name));
     if (grants.some(({ hash }) => hash === undefined)) return true;
     if (await this.#wasImported({ name, id }, recorded)) return true;
@@ -86,23 +93,38 @@ export class ImagePullRecords {
       .some((own) => grants.some(({ hash, secretUid }) => hash === own.hash || secretUid === own.secretUid));
   }
 
-  /** Runs and records a pull, which returns the credential that it used. Calls must not overlap. */
+  /** Runs and records a pull, which returns the credential that it used. */
   async record(name: string, pull: () => Promise<PullCredential | undefined>): Promise<void> {
-    await this.#settleIntent();
+    const intent = join(this.#dir, `pulling-${++this.#pulls}`);
+    const present = await this.#exclusively(async () => await this.#begin(name, intent));
+    try {
+      const grant = grantOf(name, await pull());
+      await this.#exclusively(async () => await this.#finish(name, grant, present));
+      rmSync(intent);
+    } catch (error) {
+      await this.#exclusively(async () => await this.#settleIntent(intent));
+      throw error;
+    } finally {
+      this.#active.delete(intent);
+    }
+  }
+
+  /** @returns the IDs of the images that are present before the pull */
+  async #begin(name: string, intent: string): Promise<ReadonlySet<string>> {
+    for (const each of this.#intentPaths()) if (!this.#active.has(each)) await this.#settleIntent(each);
     const present = new Set((await this.#images.listImages()).map(({ id }) => id));
     this.#removeAllBut(present);
-    writeJson(this.#intentPath, { name, previousId: (await this.#images.imageStatus(name))?.id } satisfies Intent);
-    const credential = await pull().catch(async (error: unknown) => {
-      await this.#settleIntent();
-      throw error;
-    });
+    writeJson(intent, { name, previousId: (await this.#images.imageStatus(name))?.id } satisfies Intent);
+    this.#active.add(intent);
+    return present;
+  }
+
+  async #finish(name: string, grant: Grant, present: ReadonlySet<string>): Promise<void> {
     const id = (await this.#images.imageStatus(name))?.id;
     // An image that was loaded stays usable by all pods, even if a registry has it too.
-    if (id !== undefined && (!present.has(id) || this.#grantsOf(id) !== undefined)) {
-      const hasDigest = (await this.#namesOf(id)).some((each) => each.startsWith(`${repositoryOf(name)}@`));
-      this.#add(id, { ...grantOf(name, credential), hasDigest });
-    }
-    rmSync(this.#intentPath);
+    if (id === undefined || (present.has(id) && this.#grantsOf(id) === undefined)) return;
+    const hasDigest = (await this.#namesOf(id)).some((each) => each.startsWith(`${repositoryOf(name)}@`));
+    this.#add(id, { ...grant, hasDigest });
   }
 
   async #wasImported(
@@ -110,7 +132,7 @@ export class ImagePullRecords {
     recorded: readonly Grant[],
   ): Promise<boolean> {
     // After a pull that is unfinished or unrecorded, the lack of a digest proves nothing.
-    const isUnknown = recorded.length === 0 || (await this.#unrecordedId()) === id;
+    const isUnknown = recorded.length === 0 || (await this.#isUnrecorded(id));
     const pulled = isUnknown
       ? [name]
       : recorded.filter((each) => each.hasDigest !== true).map((each) => each.repository);
@@ -123,10 +145,10 @@ export class ImagePullRecords {
   }
 
   /** Ends an unfinished pull. If the runtime stored the image all the same, every pod must prove its access to it. */
-  async #settleIntent(): Promise<void> {
-    const id = await this.#unrecordedId();
+  async #settleIntent(path: string): Promise<void> {
+    const id = await this.#unrecordedId(path);
     if (id !== undefined && this.#grantsOf(id) === undefined) writeJson(this.#pathOf(id), []);
-    rmSync(this.#intentPath, { force: true });
+    rmSync(path, { force: true });
   }
 
   #add(id: string, grant: Grant): void {
@@ -135,9 +157,18 @@ export class ImagePullRecords {
     writeJson(this.#pathOf(id), [...grants, grant].slice(-GRANTS_MAX));
   }
 
-  /** The image that the unfinished pull has stored, if any. */
-  async #unrecordedId(): Promise<string | undefined> {
-    const intent = readJson(this.#intentPath) as Intent | null | undefined;
+  #intentPaths(): readonly string[] {
+    const names = existsSync(this.#dir) ? readdirSync(this.#dir) : [];
+    return names.filter((name) => name.startsWith('pulling')).map((name) => join(this.#dir, name));
+  }
+
+  async #isUnrecorded(id: string): Promise<boolean> {
+    return (await Promise.all(this.#intentPaths().map(async (path) => await this.#unrecordedId(path)))).includes(id);
+  }
+
+  /** The image that an unfinished pull has stored, if any. */
+  async #unrecordedId(intentPath: string): Promise<string | undefined> {
+    const intent = readJson(intentPath) as Intent | null | undefined;
     if (typeof intent?.name !== 'string') return undefined;
     const id = (await this.#images.imageStatus(intent.name))?.id;
     return id === intent.previousId ? undefined : id;

@@ -1,5 +1,6 @@
 import { formatGoDuration, imageReferenceProblem, namespaceOf, type Pod, type Secret, type Stored } from '@naru/api';
 import { messageOf, type Clock } from '@naru/component';
+import { concurrencyLimit, type ConcurrencyLimit } from '../concurrency-limit.ts';
 import { StartError } from '../errors.ts';
 import { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
 import { specOf } from '../plan/pod-spec.ts';
@@ -17,6 +18,8 @@ interface ImagePullerOptions {
   /** Where pulls are recorded; undefined if the runtime stores no images. */
   readonly rootDir: string | undefined;
   readonly objects: Pick<ObjectCache, 'secret'>;
+  /** The number of pulls that run at once. Default: 1. */
+  readonly maxParallel?: number | undefined;
   /** Added to the error of a pull whose registry is unreachable. */
   readonly unreachableAdvice?: string | undefined;
   readonly clock: Clock;
@@ -31,16 +34,17 @@ interface WantedImage {
   readonly sandboxConfig?: PodSandboxConfig;
 }
 
-/** Pulls images for containers and volumes according to their pull policies, one at a time (upstream's image manager). */
+/** Pulls images for containers and volumes according to their pull policies (upstream's image manager). */
 export class ImagePuller {
   readonly #options: ImagePullerOptions;
   readonly #records: ImagePullRecords | undefined;
   readonly #backoff = new CrashLoopBackoff();
   readonly #failures = new Map<string, { readonly at: number; readonly error: StartError }>();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #limit: ConcurrencyLimit;
 
   constructor(options: ImagePullerOptions) {
     this.#options = options;
+    this.#limit = concurrencyLimit(options.maxParallel ?? 1);
     this.#records = options.rootDir === undefined ? undefined : new ImagePullRecords(options.images, options.rootDir);
   }
 
@@ -114,17 +118,14 @@ export class ImagePuller {
     const key = `${pod.metadata.uid}/${name}`;
     const quoted = JSON.stringify(name);
     emit({ type: 'Normal', reason: 'Pulling', message: `Pulling image ${quoted}` });
-    const before = this.#last;
     const asked = clock.monotonic();
-    const pull = (async () => {
-      await before;
+    const pull = this.#limit(async () => {
       const began = clock.monotonic();
       const credentials = await this.#credentialsOf(pod, name);
       const attempt = async (): Promise<PullCredential | undefined> => await this.#tryCredentials(wanted, credentials);
       await (this.#records?.record(name, attempt) ?? attempt());
       return began;
-    })();
-    this.#last = pull.catch(() => undefined);
+    });
     try {
       const began = await pull;
       const now = clock.monotonic();

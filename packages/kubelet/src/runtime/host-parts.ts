@@ -6,7 +6,7 @@ import { DraDrivers } from '../dra/dra-drivers.ts';
 import { DraManager } from '../dra/dra-manager.ts';
 import { findContainerLog } from '../log/container-log.ts';
 import { LogLinks } from '../log/log-links.ts';
-import { LogManager } from '../log/log-manager.ts';
+import { LogManager, type LogRotationPolicy } from '../log/log-manager.ts';
 import { logDirectories, podLogDir, type LogLocation } from '../log/log-path.ts';
 import { DetailsReader } from '../node/details-reader.ts';
 import { observeMachine, readMachine } from '../node/machine.ts';
@@ -30,7 +30,7 @@ import { StreamTargets } from '../streaming/stream-targets.ts';
 import type { VolumeAccess } from '../volume/access/volume-access.ts';
 import { CsiDrivers } from '../volume/csi/csi-drivers.ts';
 import { CsiNodeRecord } from '../volume/csi/csi-node-record.ts';
-import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from '../volume/local-volumes.ts';
+import { LocalVolumes } from '../volume/local-volumes.ts';
 import { NodePaths, type SharedHostOptions } from '../volume/node-paths.ts';
 import { VolumeManager } from '../volume/volume-manager.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
@@ -51,10 +51,16 @@ interface HostRuntime {
   readonly createSetup: (shared: { readonly inputs: ContainerInputs; readonly objects: ObjectCache }) => PodSetup;
 }
 
+export interface HostPartsOptions extends LogLocation, SharedHostOptions, NodeIPs {
+  readonly nodeName: string;
+  readonly logRotation?: LogRotationPolicy | undefined;
+  readonly localVolumeDir?: string | undefined;
+}
+
 /** Creates the parts for a runtime whose containers really run on the machine: the process runtime and CRI runtimes. */
 export function createHostParts(
   { runtime, access, imageStore, isolates, relistMs, createSetup }: HostRuntime,
-  options: LogLocation & SharedHostOptions & NodeIPs & { readonly nodeName: string },
+  options: HostPartsOptions,
   dependencies: PartsDependencies,
 ): RuntimeParts {
   const { rootDir, nodeName } = options;
@@ -84,7 +90,7 @@ export function createHostParts(
   });
   const csiNode = new CsiNodeRecord({ client, nodeName, clock, logger });
   const drivers = new CsiDrivers(csiNode);
-  const localVolumes = new LocalVolumes(join(rootDir, LOCAL_VOLUMES_DIRECTORY));
+  const localVolumes = new LocalVolumes({ ...options, access });
   const volumes = new VolumeManager({
     access,
     rootDir,
@@ -214,7 +220,7 @@ export function createHostParts(
       const watcher = new PluginWatcher({ dir, handlers, nodePaths, clock, logger, signal });
       void watcher.start().then(async () => await draDrivers.wipeUnregistered());
       if (isolates) new LogLinks({ runtime, directories, clock, logger, signal }).start();
-      new LogManager({ runtime, clock, logger, signal }).start();
+      new LogManager({ ...options.logRotation, runtime, clock, logger, signal }).start();
     },
     async [Symbol.asyncDispose]() {
       probes[Symbol.dispose]();

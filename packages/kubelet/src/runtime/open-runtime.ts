@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import type { KubeletMetrics } from '../kubelet-metrics.ts';
-import { logDirectories, type LogLocation } from '../log/log-path.ts';
-import type { NodeIPs } from '../plan/pod-network.ts';
+import { logDirectories } from '../log/log-path.ts';
 import { wasPulled } from '../pod/image-pull-records.ts';
 import { ImagePuller } from '../pod/image-puller.ts';
 import { LinuxPods } from '../pod/linux-pods.ts';
@@ -23,7 +22,7 @@ import { createCniConfig, ownerLabels, type SharedRuntimeOptions } from './cri/s
 import { HollowNetwork } from './hollow/hollow-network.ts';
 import { createHollowParts } from './hollow/hollow-parts.ts';
 import { HollowRuntime } from './hollow/hollow-runtime.ts';
-import { createHostParts } from './host-parts.ts';
+import { createHostParts, type HostPartsOptions } from './host-parts.ts';
 import { LoopbackNetwork } from './process/loopback-network.ts';
 import { ProcessImages } from './process/process-images.ts';
 import { ProcessPodSetup } from './process/process-pod-setup.ts';
@@ -33,13 +32,11 @@ import { measuredRuntime } from './runtime-metrics.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 import type { ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
 import { VolumeAccess } from '../volume/access/volume-access.ts';
-import type { SharedHostOptions } from '../volume/node-paths.ts';
 
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];
 
-export interface OpenRuntimeOptions extends SharedRuntimeOptions, SharedHostOptions, LogLocation, NodeIPs {
-  readonly nodeName: string;
+export interface OpenRuntimeOptions extends SharedRuntimeOptions, HostPartsOptions {
   readonly path: string;
   readonly runtimeVersion: string;
   /** For the `remote` runtime: the CRI socket, as `unix:///PATH`. */
@@ -48,6 +45,8 @@ export interface OpenRuntimeOptions extends SharedRuntimeOptions, SharedHostOpti
   readonly dnsServer?: string | undefined;
   /** `--image-advice`. */
   readonly imageAdvice?: string | undefined;
+  /** For the `remote` runtime. Default: 1. */
+  readonly maxParallelPulls?: number;
   readonly linux?: { readonly cgroups?: CgroupPolicy };
   /** For the `remote` runtime: called whenever it has become ready. */
   readonly onReady?: () => void;
@@ -228,6 +227,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
                 objects,
                 clock,
                 rootDir: options.rootDir,
+                maxParallel: options.maxParallelPulls,
                 unreachableAdvice: options.imageAdvice,
               }),
               inputs,

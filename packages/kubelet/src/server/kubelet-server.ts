@@ -142,7 +142,7 @@ export class KubeletServer implements AsyncDisposable {
 
   /** A naru extension: the endpoints through which the local volume provisioner creates and deletes volumes. */
   #serveLocalVolumes(): void {
-    type Run = (volumes: NodeApi['localVolumes'], name: string) => object | Promise<object>;
+    type Run = (volumes: NodeApi['localVolumes'], name: string) => Promise<object>;
     const serve = (method: 'PUT' | 'DELETE', run: Run): void => {
       this.#app.route<{ Params: { name: string } }>({
         method,
@@ -154,7 +154,7 @@ export class KubeletServer implements AsyncDisposable {
         },
       });
     };
-    serve('PUT', (volumes, name) => ({ path: volumes.create(name) }));
+    serve('PUT', async (volumes, name) => ({ path: await volumes.create(name) }));
     serve('DELETE', async (volumes, name) => {
       await volumes.delete(name);
       return {};

@@ -1,18 +1,12 @@
-import { basename, join } from 'node:path';
 import { allContainers, type PersistentVolume, type Pod, type Stored } from '@naru/api';
 import { isMountPoint } from '@naru/node';
-import { VolumeStuckError } from '../errors.ts';
-import { unlessSlow } from './access/call-queues.ts';
 import type { LocalVolumes } from './local-volumes.ts';
 import { setUpHostPath } from './host-path.ts';
 import type { NodePaths } from './node-paths.ts';
-import type { VolumeAccess } from './access/volume-access.ts';
 import type { FileFacts } from './calls/files.ts';
-import { createMountPoint, directoriesIn, removeMountPoint } from './volume-directories.ts';
+import { PluginMounts, type PluginMountsOptions } from './plugin-mounts.ts';
 import { applyFsGroup, fsGroupOf } from './volume-ownership.ts';
-import { runStep, VolumeError, type ActualState, type Mounter, type MountRequest } from './volume-plugin.ts';
-
-const PLUGIN_DIRECTORY = join('volumes', 'kubernetes.io~local-volume');
+import { runStep, VolumeError, type Mounter, type MountRequest } from './volume-plugin.ts';
 
 const uniqueNameOf = (volumeName: string): string => `kubernetes.io/local-volume/${volumeName}`;
 
@@ -21,10 +15,7 @@ const hasBidirectionalMount = (pod: Stored<Pod>): boolean =>
     volumeMounts.some((each) => each.mountPropagation === 'Bidirectional'),
   );
 
-interface LocalPluginOptions {
-  readonly podsDir: string;
-  readonly actual: ActualState;
-  readonly access: VolumeAccess;
+interface LocalPluginOptions extends PluginMountsOptions {
   readonly nodePaths?: NodePaths | undefined;
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
   /** Whether the runtime isolates containers, so that the kubelet bind-mounts volumes and applies fsGroup. */
@@ -38,12 +29,11 @@ interface LocalPluginOptions {
  */
 export class LocalPlugin {
   readonly #options: LocalPluginOptions;
-  readonly #directories = new Set<string>();
+  readonly #mounts: PluginMounts;
 
   constructor(options: LocalPluginOptions) {
     this.#options = options;
-    for (const pod of directoriesIn(options.podsDir))
-      for (const directory of directoriesIn(join(pod, PLUGIN_DIRECTORY))) this.#record(basename(pod), directory);
+    this.#mounts = new PluginMounts(options, { name: 'local-volume', uniqueNameOf });
   }
 
   mounter(volume: Stored<PersistentVolume>, { readOnly }: { readonly readOnly: boolean }): Mounter {
@@ -54,17 +44,7 @@ export class LocalPlugin {
       isRefreshed: false,
       mount: async (request) =>
         await runStep('MountVolume.SetUp', name, async () => await this.#mount(volume, { ...request, readOnly })),
-      measure: async (path, warn) =>
-        await unlessSlow(
-          async (options) =>
-            await this.#options.access
-              .call({ ...options, volume: path }, 'measureVolume', path)
-              .catch((error: unknown) => {
-                // Other errors occur while the volume is being unmounted.
-                if (error instanceof VolumeStuckError) warn('VolumeConditionAbnormal', error.message);
-                return undefined;
-              }),
-        ),
+      measure: this.#mounts.measure,
     };
   }
 
@@ -79,9 +59,7 @@ export class LocalPlugin {
     const source =
       hostPath === undefined ? localVolumes.pathOf(volume) : await setUpHostPath(access, hostPath, nodePaths);
     const local = hostPath === undefined ? await this.#inspect(volume, source) : undefined;
-    const directory = join(this.#options.podsDir, uid, PLUGIN_DIRECTORY, name);
-    this.#record(uid, directory);
-    createMountPoint(directory);
+    const directory = this.#mounts.add(uid, name);
     if (!this.#options.isolates || local === undefined || volumeMode === 'Block') {
       if (mountOptions.length > 0)
         request.warn(
@@ -125,27 +103,12 @@ export class LocalPlugin {
     if (fsGroup === undefined) return;
     const { access } = this.#options;
     const { id } = access.locator.locate(realPath);
-    const isMounted = [...this.#directories].some((directory) => access.locator.locate(directory).id === id);
+    const isMounted = [...this.#mounts.directories].some((directory) => access.locator.locate(directory).id === id);
     if (!isMounted) await applyFsGroup(access, realPath, request);
     else if (gid !== fsGroup)
       request.warn(
         'AlreadyMountedVolume',
         `The requested fsGroup is ${fsGroup}, but the volume ${name} has GID ${gid}. The volume may not be shareable.`,
       );
-  }
-
-  #record(podUid: string, directory: string): void {
-    this.#directories.add(directory);
-    this.#options.actual.mounts.set(directory, {
-      podUid,
-      directory,
-      uniqueName: uniqueNameOf(basename(directory)),
-      unmount: async () =>
-        await runStep('UnmountVolume.TearDown', basename(directory), async () => {
-          await this.#options.access.unmount(directory);
-          removeMountPoint(directory);
-          this.#directories.delete(directory);
-        }),
-    });
   }
 }

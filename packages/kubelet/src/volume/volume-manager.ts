@@ -14,6 +14,7 @@ import { isWritten, writeAtomically } from './atomic-writer.ts';
 import { makeEmptyDir, mountTmpfs, tmpfsBytes } from './empty-dir.ts';
 import { setUpHostPath } from './host-path.ts';
 import { LocalPlugin } from './local-plugin.ts';
+import { NfsPlugin } from './nfs-plugin.ts';
 import type { NodePaths } from './node-paths.ts';
 import { paced } from './paced.ts';
 import { ProjectedFiles } from './projected-files.ts';
@@ -41,11 +42,11 @@ const ownKinds = Object.keys(pluginNames) as readonly OwnKind[];
 const ownKindOf = (volume: Volume): OwnKind | undefined => ownKinds.find((kind) => volume[kind] !== undefined);
 
 /**
- * Whether the reconciler mounts the volume in the background. It handles claims and CSI volumes, which are shared, slow or
- * stateful.
+ * Whether the reconciler mounts the volume in the background. It handles claims, NFS and CSI volumes, which are shared, slow
+ * or stateful.
  */
-const isReconciled = ({ csi, persistentVolumeClaim, ephemeral }: Volume): boolean =>
-  (csi ?? persistentVolumeClaim ?? ephemeral) !== undefined;
+const isReconciled = ({ csi, nfs, persistentVolumeClaim, ephemeral }: Volume): boolean =>
+  (csi ?? nfs ?? persistentVolumeClaim ?? ephemeral) !== undefined;
 
 interface VolumeManagerOptions extends Omit<CsiPluginOptions, 'actual' | 'tokens'> {
   readonly node: () => Node | undefined;
@@ -88,6 +89,7 @@ export class VolumeManager {
     const actual = new ActualState();
     const plugins = {
       local: new LocalPlugin({ ...options, actual }),
+      nfs: new NfsPlugin({ ...options, actual }),
       csi: new CsiPlugin({ ...options, actual, tokens }),
     };
     const resolver = new VolumeResolver({ ...options, ...plugins, actual });

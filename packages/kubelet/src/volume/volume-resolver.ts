@@ -13,6 +13,7 @@ import { ephemeralCsiVolume, persistentCsiVolume } from './csi/csi-volume.ts';
 import type { CsiPlugin } from './csi/csi-plugin.ts';
 import { findClaimedVolume, type ClaimedVolume } from './claimed-volumes.ts';
 import type { LocalPlugin } from './local-plugin.ts';
+import type { NfsPlugin } from './nfs-plugin.ts';
 import { VolumeError, type ActualState, type Mounter } from './volume-plugin.ts';
 
 interface VolumeResolverOptions {
@@ -20,6 +21,7 @@ interface VolumeResolverOptions {
   readonly node: () => Node | undefined;
   readonly actual: ActualState;
   readonly local: LocalPlugin;
+  readonly nfs: NfsPlugin;
   readonly csi: CsiPlugin;
 }
 
@@ -32,7 +34,7 @@ export function unresolvedError(name: string, cause: unknown): Error {
 export const noPluginError = (name: string): Error =>
   new Error(`failed to get Plugin from volumeSpec for volume "${name}" err=no volume plugin matched`);
 
-/** Finds the plugin for a pod's claim or inline CSI volume, and adds the checks that hold for every PersistentVolume. */
+/** Finds the plugin for a pod's claim, or its inline NFS or CSI volume, and adds the checks that hold for every PersistentVolume. */
 export class VolumeResolver {
   readonly #options: VolumeResolverOptions;
 
@@ -43,6 +45,8 @@ export class VolumeResolver {
   /** @throws Error for the FailedMount event */
   async resolve(pod: Stored<Pod>, volume: Volume, signal: AbortSignal): Promise<Mounter> {
     try {
+      if (volume.nfs !== undefined)
+        return this.#options.nfs.mounter({ ...volume.nfs, name: volume.name }, pod.metadata.uid);
       if (volume.csi === undefined) return await this.#resolveClaim(pod, volume, signal);
       return await this.#options.csi.mounter(ephemeralCsiVolume(pod, volume.name, volume.csi), { signal });
     } catch (error) {
@@ -61,7 +65,7 @@ export class VolumeResolver {
     const readOnly = references.every(
       (each) => each.claimName !== claimName || each.volume.persistentVolumeClaim?.readOnly === true,
     );
-    const mounter = await this.#mounterOf(claimed, { readOnly, signal });
+    const mounter = await this.#mounterOf(pod, claimed, { readOnly, signal });
     return {
       ...mounter,
       mount: async (request) => {
@@ -73,15 +77,19 @@ export class VolumeResolver {
   }
 
   async #mounterOf(
+    pod: Stored<Pod>,
     claimed: ClaimedVolume,
     { readOnly, signal }: { readonly readOnly: boolean; readonly signal: AbortSignal },
   ): Promise<Mounter> {
-    const { local, csi } = this.#options;
+    const { local, nfs, csi } = this.#options;
     const {
       metadata: { name },
       spec = {},
     } = claimed.volume;
     if (spec.local !== undefined || spec.hostPath !== undefined) return local.mounter(claimed.volume, { readOnly });
+    // As upstream, only the pod's reference makes the mount read-only, and not the PersistentVolume's own field.
+    if (spec.nfs !== undefined)
+      return nfs.mounter({ ...spec.nfs, name, readOnly, mountOptions: spec.mountOptions }, pod.metadata.uid);
     if (spec.csi === undefined) throw noPluginError(name);
     return await csi.mounter(persistentCsiVolume(claimed.volume, spec.csi, { readOnly }), { claimed, signal });
   }

@@ -1,5 +1,6 @@
-import { readdirSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
@@ -15,38 +16,49 @@ await t.test('removing a log removes its rotated files', (t) => {
   t.end();
 });
 
-await t.test('logs are rotated at their size limit, and only maxFiles are kept', async (t) => {
-  const logs = t.testdir();
-  const logPath = join(logs, '0.log');
-  const entry = (text: string, second: number): string => `2026-01-01T00:00:0${second}.000000000Z stdout F ${text}\n`;
-  const clock = new VirtualClock();
-  const reopened: string[] = [];
-  const runtime = {
-    listContainers: async () => [containerStatus({ logPath })],
-    reopenContainerLog: async (id: string) => {
-      reopened.push(id);
-      writeFileSync(logPath, '');
-    },
-  } as unknown as RuntimeService;
-  const manager = new LogManager({
-    runtime,
-    clock,
-    logger: silentLogger(),
-    signal: new AbortController().signal,
-    maxBytes: 100,
-    maxFiles: 3,
-  });
-  writeFileSync(logPath, entry('short', 0));
-  await manager.rotateAll();
-  t.same(readdirSync(logs), ['0.log']);
-  for (let i = 0; i < 4; i++) {
-    writeFileSync(logPath, entry(`line ${i} ${'x'.repeat(100)}`, i));
+await t.test(
+  'logs are rotated at their size limit; maxFiles are kept, and all but the newest two are compressed',
+  async (t) => {
+    const logs = t.testdir();
+    const logPath = join(logs, '0.log');
+    const entry = (text: string, second: number): string => `2026-01-01T00:00:0${second}.000000000Z stdout F ${text}\n`;
+    const clock = new VirtualClock();
+    const reopened: string[] = [];
+    const runtime = {
+      listContainers: async () => [containerStatus({ logPath })],
+      reopenContainerLog: async (id: string) => {
+        reopened.push(id);
+        writeFileSync(logPath, '');
+      },
+    } as unknown as RuntimeService;
+    const manager = new LogManager({
+      runtime,
+      clock,
+      logger: silentLogger(),
+      signal: new AbortController().signal,
+      maxBytes: 100,
+      maxFiles: 3,
+    });
+    writeFileSync(logPath, entry('short', 0));
+    await manager.rotateAll();
+    t.same(readdirSync(logs), ['0.log']);
+    for (let i = 0; i < 4; i++) {
+      writeFileSync(logPath, entry(`line ${i} ${'x'.repeat(100)}`, i));
+      await clock.advance(1000);
+      await manager.rotateAll();
+    }
+    t.equal(reopened.length, 4);
+    t.same(readdirSync(logs), ['0.log', '0.log.20260101-000003.gz', '0.log.20260101-000004']);
+    t.match(gunzipSync(readFileSync(`${logPath}.20260101-000003.gz`)).toString(), / F line 2 x+\n$/u);
+
+    // A kubelet was killed during each step of a compression.
+    for (const suffix of ['.tmp', '.gz']) writeFileSync(`${logPath}.20260101-000004${suffix}`, '');
+    writeFileSync(logPath, 'x'.repeat(100));
     await clock.advance(1000);
     await manager.rotateAll();
-  }
-  t.equal(reopened.length, 4);
-  t.same(readdirSync(logs), ['0.log', '0.log.20260101-000003', '0.log.20260101-000004']);
-});
+    t.same(readdirSync(logs), ['0.log', '0.log.20260101-000004.gz', '0.log.20260101-000005']);
+  },
+);
 
 await t.test('a deleted log is reopened, also if its directory was deleted', async (t) => {
   const logs = t.testdir({ kept: {} });

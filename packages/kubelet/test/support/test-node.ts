@@ -394,7 +394,7 @@ export class TestNode implements AsyncDisposable {
       client,
       objects,
       drivers: { get: (name) => this.#trackedDriver(name) },
-      localVolumes: new LocalVolumes(join(dir, 'local-volumes')),
+      localVolumes: new LocalVolumes({ rootDir: dir, access }),
       isolates: this.#isolates,
       reportInUse: async () => void (this.reportedInUse = volumes.inUse),
       onChange: (uid) => this.workers.wake(uid),

@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { equalJson, type Pod, type Stored } from '@naru/api';
+import { equalJson, localVolumeDirectories, type Pod, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { findContainerLog } from '../../log/container-log.ts';
 import type { UsageSource } from '../../node/usage-reader.ts';
@@ -8,7 +8,6 @@ import { allContainerStatuses } from '../../plan/pod-spec.ts';
 import type { PodRecorder } from '../../pod/pod-events.ts';
 import type { SyncPolicy } from '../../pod/pod-workers.ts';
 import { StreamRefusal, StreamTargets } from '../../streaming/stream-targets.ts';
-import { LOCAL_VOLUMES_DIRECTORY } from '../../volume/local-volumes.ts';
 import type { PartsDependencies, RuntimeParts } from '../runtime-parts.ts';
 import { hollowUsage } from './hollow-life.ts';
 import { hollowMachine } from './hollow-machine.ts';
@@ -76,7 +75,10 @@ export class HollowStreamTargets extends StreamTargets {
 
 /** Simulates local volumes: returns their paths without touching the disk. */
 export function hollowLocalVolumes(rootDir: string): RuntimeParts['localVolumes'] {
-  return { create: (name) => posix.join(rootDir, LOCAL_VOLUMES_DIRECTORY, name), delete: async () => {} };
+  return {
+    create: async (name) => await Promise.resolve(posix.join(rootDir, localVolumeDirectories.inRootDir, name)),
+    delete: async () => {},
+  };
 }
 
 /** Creates the parts for the hollow runtime. None of them touches the machine. */

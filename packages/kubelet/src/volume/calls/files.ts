@@ -1,5 +1,5 @@
 /** Calls on a single file. */
-import { access, constants, lstat, mkdir, realpath, stat } from 'node:fs/promises';
+import { access, chmod, constants, lstat, mkdir, realpath, stat } from 'node:fs/promises';
 import { readFileSystem, type FileSystemUsage } from '../file-system-usage.ts';
 
 export interface FileFacts {
@@ -46,6 +46,12 @@ export async function findExecutable(paths: readonly string[]): Promise<string |
 
 export async function makeDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true });
+}
+
+/** Containers may run as any user, so all may write to it. */
+export async function createVolume(path: string): Promise<void> {
+  await makeDirectory(path);
+  await chmod(path, 0o777);
 }
 
 /** Undefined for a block volume. */

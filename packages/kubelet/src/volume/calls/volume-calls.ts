@@ -2,9 +2,17 @@
  * The functions that access users' file systems. They run in the kubelet or in a helper process, so they take and return only
  * data. Each makes one asynchronous system call at a time, so a stuck volume occupies one thread of the helper.
  */
-import { ensurePropagation } from '@naru/node';
+import { ensurePropagation, removeTree } from '@naru/node';
 import { runMount } from '../mount-command.ts';
-import { checkExecutable, findExecutable, inodeOf, inspectFile, makeDirectory, measureVolume } from './files.ts';
+import {
+  checkExecutable,
+  createVolume,
+  findExecutable,
+  inodeOf,
+  inspectFile,
+  makeDirectory,
+  measureVolume,
+} from './files.ts';
 import { changeGroup, listDirectory, inspectRoot, changeDirectoryGroup } from './fs-group.ts';
 import { checkHostPath } from './host-path.ts';
 import { linkInVolume, unlinkInVolume } from './nested-links.ts';
@@ -20,6 +28,7 @@ const volumeCalls = {
   checkExecutable,
   checkHostPath,
   createSubPath,
+  createVolume,
   findExecutable,
   inodeOf,
   inspectFile,
@@ -30,6 +39,7 @@ const volumeCalls = {
   makeDirectory,
   measureVolume,
   readFileWithin,
+  removeTree,
   unlinkInVolume,
 } as const;
 
