@@ -9,6 +9,7 @@ import { limitRanger } from './limit-ranger.ts';
 import { namespaceLifecycle } from './namespace-lifecycle.ts';
 import { nodeRestriction } from './node-restriction.ts';
 import { mutatingPolicies } from './policies/mutating-policies.ts';
+import { unsupportedVolumeWarnings } from './unsupported-volume-warnings.ts';
 import { validatingPolicies } from './policies/validating-policies.ts';
 import { podResizeValidator } from './pod-resize-validator.ts';
 import { podSecurity } from './pod-security/pod-security.ts';
@@ -96,6 +97,7 @@ function allPlugins(options: AdmissionOptions): {
       { plugin: validatingPolicies({ authorizer }), isDefault: true },
       { plugin: validatingWebhooks({ client, authorizer }), isDefault: true },
       { plugin: processRuntimeWarnings(options.imageAdvice), isDefault: true },
+      { plugin: unsupportedVolumeWarnings, isDefault: true },
       // Runs last, so that requests rejected by other plugins are never charged to a quota.
       { plugin: resourceQuotaPlugin(clock), isDefault: true },
     ],
