@@ -1,7 +1,7 @@
 import { familyOf, splitDualStack } from '@naru/api';
 import t, { containing } from '@naru/testkit/tap';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
-import { containerNetwork, sharedNetwork } from '../src/spec/container-network.ts';
+import { sharedNetwork } from '../src/spec/container-network.ts';
 import { describeJoinedNode } from '../src/spec/joined-node.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
 import { flagValue, type ProcessSpec } from '../src/spec/process-spec.ts';

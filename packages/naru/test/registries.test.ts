@@ -4,12 +4,25 @@ import { parse } from 'smol-toml';
 import { CertificateAuthority } from '#naru/src/pki/certificate-authority.ts';
 import { parseRegistryFlags, registryFlags } from '../src/cli/registry-flags.ts';
 import { withDropIn } from '../src/host/containerd/containerd-drop-in.ts';
-import { hostsFiles, localRegistry, loopbackPorts } from '../src/host/registries/registry-hosts.ts';
+import { authConfigs, hostsFiles, localRegistry, loopbackPorts } from '../src/host/registries/registry-hosts.ts';
+import { clusterObjects } from '../src/membership/joining/cluster-objects.ts';
+import { sharedNetwork } from '../src/spec/container-network.ts';
+import { optionChanges } from '../src/spec/option-changes.ts';
 import type { RegistryOptions } from '../src/spec/options.ts';
 
 const ca = await CertificateAuthority.create('ca', Date.now());
 const cwd = t.testdir({
   'with-key.pem': ca.pem.key + ca.pem.cert,
+  'config.json': JSON.stringify({
+    auths: {
+      'https://index.docker.io/v1/': { auth: btoa('me:p:w') },
+      'mirror.example:5000': { identitytoken: 'token' },
+    },
+  }),
+  'cut-off.json': '{"auths": {"r.example": {"password": "hunter2',
+  'helper.json': '{"auths": {"r.example": {}}, "credsStore": "pass"}',
+  'path.json': '{"auths": {"r.example/team": {"password": "hunter2"}}}',
+  'empty.json': '{}',
   'text.txt': 'not = = TOML',
   'v3.toml': 'version = 3',
   'root.toml': 'root = "/elsewhere"',
@@ -29,6 +42,10 @@ await t.test('invalid registry flags are refused with the reason', async (t) => 
     '--registry-ca=with-key.pem': /HOST\[:PORT\]=FILE/u,
     '--registry-ca=r.example=absent.pem': /ENOENT/u,
     '--registry-ca=r.example=text.txt': /PEM certificates/u,
+    '--registry-credentials=cut-off.json': /flag: the file is not valid JSON$/u,
+    '--registry-credentials=helper.json': /r\.example has no password/u,
+    '--registry-credentials=path.json': /use a pull secret/u,
+    '--registry-credentials=empty.json': /no entries/u,
     '--containerd-config=text.txt': /text\.txt: Invalid TOML/u,
     '--containerd-config=v3.toml': /version 2/u,
     '--containerd-config=root.toml': /root cannot be set/u,
@@ -91,4 +108,18 @@ await t.test('a drop-in file is merged key by key, and keeps the types of number
   const merged = withDropIn('version = 2\n[a]\nkept = 1\nlist = [1]\n', '[a]\nlist = [2]\nratio = 1.0\n');
   t.equal(merged.trim(), 'version = 2\n\n[a]\nkept = 1\nlist = [ 2 ]\nratio = 1.0');
   t.end();
+});
+
+await t.test('each credential goes to its own host, and appears in no message or ConfigMap', async (t) => {
+  const registries = await optionsOf('--registry-credentials=config.json');
+  t.same(authConfigs(registries), {
+    'registry-1.docker.io': { auth: { username: 'me', password: 'p:w' } },
+    'mirror.example:5000': { auth: { identitytoken: 'token' } },
+  });
+  const credentials = registries.credentials?.map((each) => ({ ...each, password: 'new' })) ?? [];
+  t.same(optionChanges({ registries }, { registries: { credentials } }), [
+    '--registry-credentials: docker.io,mirror.example:5000 -> docker.io,mirror.example:5000',
+  ]);
+  const objects = clusterObjects({ network: sharedNetwork({ portBase: 6440 }), registries }, '');
+  t.notMatch(JSON.stringify(objects.filter(({ object }) => object.kind !== 'Secret')), /p:w/u);
 });

@@ -45,6 +45,7 @@ export interface JoinRequest extends StartRequest {
 
 export interface BackupRequest extends Pick<SnapshotOptions, 'file' | 'forEtcd'> {
   readonly isFull: boolean;
+  readonly hasVolumes?: boolean;
 }
 
 export interface RestoreRequest {

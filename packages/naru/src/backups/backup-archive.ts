@@ -7,6 +7,8 @@
  *   pki/…            the CAs and the service account key
  *   files/N/NAME     the files that the options name
  *   snapshot.db      the store, as `naru backup` writes it
+ *   volumes/NAME/N   with --volumes: the tar archive of a volume, in pieces that are counted from 1, since its size is not known
+ *                    in advance
  *   SHA256SUMS       the checksums of all other entries, for `sha256sum --check`
  */
 import { createHash } from 'node:crypto';
@@ -25,8 +27,15 @@ const OPTIONS = 'cluster.json';
 const SNAPSHOT = 'snapshot.db';
 const CHECKSUMS = 'SHA256SUMS';
 const USTAR_MAGIC = { text: 'ustar', offset: 257 } as const;
-/** The limit for all entries except the snapshot, which are held in memory. */
+/** The limit for all entries except the snapshot and the volumes, which are held in memory. */
 const CONFIGURATION_BYTES_MAX = 64 << 20;
+const PIECE_BYTES = 16 << 20;
+const PIECE = /^volumes\/((?:node-\d+|disk)\/pvc-[\w-]+)\/(\d+)$/u;
+
+export interface ArchivedVolume {
+  readonly name: string;
+  readonly data: AsyncIterable<Buffer>;
+}
 
 export interface NamedFile {
   /** As the options spell it. */
@@ -42,6 +51,8 @@ export interface Configuration {
   readonly files: readonly NamedFile[];
   /** The control plane's machines; none if it has not been opened to others. */
   readonly machines?: readonly Machine[] | undefined;
+  /** The names of the volumes, in an archive that was read. */
+  readonly volumes?: readonly string[];
 }
 
 interface Manifest {
@@ -72,10 +83,22 @@ async function* hashed(
   sums.set(name, hash.digest('hex'));
 }
 
+async function* inPieces(data: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let [chunks, bytes]: [Buffer[], number] = [[], 0];
+  for await (const chunk of data) {
+    chunks.push(chunk);
+    if ((bytes += chunk.length) < PIECE_BYTES) continue;
+    yield Buffer.concat(chunks);
+    [chunks, bytes] = [[], 0];
+  }
+  if (bytes > 0) yield Buffer.concat(chunks);
+}
+
 /** Streams the archive of a configuration and a snapshot file. */
 export async function* encodeArchive(
   { options, keys, files, machines }: Configuration,
   snapshot: string,
+  volumes: readonly ArchivedVolume[] = [],
 ): AsyncGenerator<Buffer> {
   const manifest: Manifest = {
     version: VERSION,
@@ -94,6 +117,11 @@ export async function* encodeArchive(
   const fill = async (): Promise<void> => {
     for (const [name, data] of small) await add(name, data.length, [data]);
     await add(SNAPSHOT, (await stat(snapshot)).size, createReadStream(snapshot));
+    for (const { name, data } of volumes) {
+      let count = 0;
+      for await (const piece of inPieces(data))
+        await add(`volumes/${name}/${String(++count).padStart(6, '0')}`, piece.length, [piece]);
+    }
     const lines = Array.from(sums, ([name, sum]) => `${sum}  ${name}\n`);
     archive.entry({ name: CHECKSUMS, mode: 0o600 }, lines.join(''));
     archive.finalize();
@@ -114,7 +142,11 @@ export async function isArchive(file: string): Promise<boolean> {
   }
 }
 
-/** Entry names never become paths: the snapshot goes to the caller's file, and everything else stays in memory. */
+/** An archive that was unpacked and packed again may have this prefix. */
+const nameOf = ({ header }: { readonly header: { readonly name: string } }): string =>
+  header.name.replace(/^\.\//u, '');
+
+/** Entry names never become paths: the snapshot goes to the caller's file, volumes are only checked, and the rest stays in memory. */
 async function readEntries(
   file: string,
   snapshot: string,
@@ -122,19 +154,24 @@ async function readEntries(
   const small = new Map<string, Buffer>();
   const sums = new Map<string, string>();
   let bytes = 0;
+  let last = { volume: '', number: 0 };
   for await (const entry of await tarEntries(file)) {
     const { type, size } = entry.header;
-    // An archive that was unpacked and packed again has directories, and perhaps this prefix.
-    const name = entry.header.name.replace(/^\.\//u, '');
+    const name = nameOf(entry);
+    const [, volume, number] = PIECE.exec(name) ?? [];
     if (type === 'directory') {
       entry.resume();
       continue;
     }
-    if (type !== 'file' || !isKnownName(name) || sums.has(name))
+    if (type !== 'file' || !(isKnownName(name) || volume !== undefined) || sums.has(name))
       throw new Error(`unexpected entry ${JSON.stringify(name)}`);
     const chunks = hashed(name, entry as AsyncIterable<Buffer>, sums);
     if (name === SNAPSHOT) await writeFile(snapshot, chunks, { mode: 0o600 });
-    else if ((bytes += size) > CONFIGURATION_BYTES_MAX) throw new Error(`${name} is too large`);
+    else if (volume !== undefined) {
+      last = { volume, number: last.volume === volume ? last.number + 1 : 1 };
+      if (Number(number) !== last.number) throw new Error(`${name} is out of order`);
+      await Array.fromAsync(chunks, () => undefined);
+    } else if ((bytes += size) > CONFIGURATION_BYTES_MAX) throw new Error(`${name} is too large`);
     else small.set(name, Buffer.concat(await Array.fromAsync(chunks)));
   }
   return { small, sums };
@@ -162,10 +199,12 @@ function decode({ small, sums }: Awaited<ReturnType<typeof readEntries>>): Confi
   );
   const unusable = unusableKey(keys);
   if (unusable !== undefined) throw new Error(`pki/${unusable} is missing or damaged`);
+  const volumes = new Set(sums.keys().flatMap((name) => PIECE.exec(name)?.slice(1, 2) ?? []));
   return {
     options: small.get(OPTIONS)?.toString(),
     keys,
     ...(machines && { machines: decodeMachines(machines) }),
+    ...(volumes.size > 0 && { volumes: [...volumes] }),
     files: files.map((path, i) => ({ path, data: required(`files/${copyPathOf(path, i)}`) })),
   };
 }
@@ -178,5 +217,24 @@ export async function readArchive(file: string, snapshot: string): Promise<Confi
     const { message, syscall } = cause as NodeJS.ErrnoException;
     const problem = syscall === undefined ? `${file} is damaged, or is not a naru backup` : `failed to unpack ${file}`;
     throw new RefusedError(`${problem}: ${message}`, { cause });
+  }
+}
+
+/** The volumes of an archive that `readArchive` has accepted. The data of each can be read only until the next is requested. */
+export async function* readVolumes(file: string): AsyncGenerator<ArchivedVolume> {
+  const entries = (await tarEntries(file))[Symbol.asyncIterator]();
+  let next = await entries.next();
+  const volumeOfNext = (): string | undefined => (next.done === true ? undefined : PIECE.exec(nameOf(next.value))?.[1]);
+  const skip = async (): Promise<void> => {
+    if (next.done !== true) next.value.resume();
+    next = await entries.next();
+  };
+  async function* dataOf(name: string): AsyncGenerator<Buffer> {
+    for (; next.done !== true && volumeOfNext() === name; await skip()) yield* next.value as AsyncIterable<Buffer>;
+  }
+  for (let last: string | undefined; next.done !== true;) {
+    const name = volumeOfNext();
+    if (name === undefined || name === last) await skip();
+    else yield { name: (last = name), data: dataOf(name) };
   }
 }

@@ -11,6 +11,7 @@ import { encodeArchive, type Configuration } from './backup-archive.ts';
 import { readKeys, unusableKey } from './cluster-keys.ts';
 import { describeMissingKeys } from './missing-keys.ts';
 import { readOptionFiles } from './option-files.ts';
+import { findVolumes } from './volume-backup.ts';
 
 async function readConfiguration({ options, pki }: Topology, { remark }: CommandContext): Promise<Configuration> {
   const keys = await readKeys(pki);
@@ -34,16 +35,17 @@ async function readConfiguration({ options, pki }: Topology, { remark }: Command
  * @throws RefusedError, also after it has written such a backup
  */
 export async function takeFullBackup(
-  options: SnapshotOptions & { readonly incompleteFile?: string },
+  options: SnapshotOptions & { readonly incompleteFile?: string; readonly hasVolumes?: boolean | undefined },
   context: CommandContext,
 ): Promise<void> {
   const { topology, file, incompleteFile = `${file}.incomplete` } = options;
+  const volumes = options.hasVolumes === true ? findVolumes(topology.options, context) : [];
   await withTemporaryFile(context, async (snapshot) => {
     await takeBackup({ ...options, file: snapshot }, context);
     // After the snapshot, so that the encryption keys include those of all its objects.
     const configuration = await readConfiguration(topology, context);
     const missing = await describeMissingKeys(snapshot, topology, configuration.files);
-    const archive = encodeArchive(configuration, snapshot);
+    const archive = encodeArchive(configuration, snapshot, volumes);
     // A backup of a Compose cluster never has the files that FLAGS names.
     const isIncomplete = missing !== undefined && configuration.options !== undefined;
     if (file === undefined) await pipeline(archive, context.stdout, { end: false });

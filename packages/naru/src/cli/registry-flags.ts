@@ -2,9 +2,10 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { parseDockerConfig, parseRegistryKey, type DockerConfigEntry } from '@naru/api';
+import { messageOf, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { parseDropIn } from '../host/containerd/containerd-drop-in.ts';
-import type { RegistryOptions } from '../spec/options.ts';
+import type { RegistryCredential, RegistryOptions } from '../spec/options.ts';
 
 export const registryFlags = {
   'registry-mirror': {
@@ -16,6 +17,11 @@ export const registryFlags = {
     description: 'Registries to use over plain HTTP or unverified TLS, as HOST[:PORT], for example localhost:5000.',
   },
   'registry-ca': { type: 'list', description: 'CA certificates of registries and mirrors, as HOST[:PORT]=FILE.' },
+  'registry-credentials': {
+    type: 'string',
+    description:
+      "File with credentials for registries and mirrors, in the format of Docker's config.json. All pods may use them.",
+  },
   'containerd-config': { type: 'string', description: "TOML file to merge into each node's containerd configuration." },
 } as const satisfies FlagTable;
 
@@ -68,6 +74,28 @@ async function readCa(value: string, cwd: string): Promise<NonNullable<RegistryO
   }
 }
 
+function toCredential({ key, auth: { username, password, identityToken } }: DockerConfigEntry): RegistryCredential {
+  const { host, path } = parseRegistryKey(key);
+  // The key of a malformed entry may be a URL with a password.
+  if (!isRegistry(host) || path !== '')
+    throw new Error('each key of auths must be HOST or HOST:PORT; for a path or a wildcard, use a pull secret');
+  if (password === '' && identityToken === '')
+    throw new Error(`the entry for ${host} has no password; naru cannot use a credential helper`);
+  return { registry: host, username, password, identityToken };
+}
+
+async function readCredentials(file: string, cwd: string): Promise<readonly RegistryCredential[]> {
+  if (file === '') return [];
+  const text = await readFlagFile('registry-credentials', file, resolve(cwd, file));
+  try {
+    const credentials = parseDockerConfig(text, 'the file').map(toCredential);
+    if (credentials.length === 0) throw new Error('the file has no entries in auths');
+    return credentials;
+  } catch (error) {
+    throw invalid('registry-credentials', file, messageOf(error));
+  }
+}
+
 async function readDropIn(file: string, cwd: string): Promise<string> {
   if (file === '') return '';
   const text = await readFlagFile('containerd-config', file, resolve(cwd, file));
@@ -81,11 +109,12 @@ export async function parseRegistryFlags(
   cwd: string,
 ): Promise<RegistryOptions> {
   const { 'registry-mirror': mirrors, 'insecure-registry': insecure, 'registry-ca': cas } = values;
-  const dropIn = values['containerd-config'];
+  const { 'registry-credentials': credentials, 'containerd-config': dropIn } = values;
   return {
     ...(mirrors === undefined ? {} : { mirrors: mirrors.map(parseMirror) }),
     ...(insecure === undefined ? {} : { insecure: insecure.map(parseInsecure) }),
     ...(cas === undefined ? {} : { cas: await Promise.all(cas.map(async (each) => await readCa(each, cwd))) }),
+    ...(credentials === undefined ? {} : { credentials: await readCredentials(credentials, cwd) }),
     ...(dropIn === undefined ? {} : { containerdConfig: await readDropIn(dropIn, cwd) }),
   };
 }

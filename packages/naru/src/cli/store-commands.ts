@@ -132,6 +132,11 @@ export const snapshotFlags = {
 
 const backupFlags = {
   ...snapshotFlags,
+  volumes: {
+    type: 'boolean',
+    default: false,
+    description: "Write a full backup that also has this machine's volumes of the default StorageClass. Needs GNU tar.",
+  },
   rotate: {
     type: 'boolean',
     default: false,
@@ -180,16 +185,17 @@ export function parseBackup(
 export const backupCommand = command({
   summary: 'Save the store, or the whole cluster, to a file',
   details: `The cluster may be running or stopped. With - as FILE, the backup is written to stdout.
-It contains all API objects, including Secrets, but not the contents of volumes. Without --full, it is a
+It contains all API objects, including Secrets, and with --volumes the contents of volumes. By default, it is a
 plain snapshot of the store. A running cluster also takes full backups on a schedule; see \`naru up --help\`.`,
   usage: 'naru backup FILE [flags]',
   flags: backupFlags,
   words: [0, 1],
   async run({ words: [name], values, context, backend, usageError }) {
     if (name === undefined && !values.rotate) throw usageError();
-    if (values.rotate && (name !== undefined || values.format === 'etcd'))
-      throw new UsageError('--rotate cannot be used with FILE or --format');
-    const request = parseBackup(name, values, context);
+    if (values.rotate && (name !== undefined || values.format === 'etcd' || values.volumes))
+      throw new UsageError('--rotate cannot be used with FILE, --format or --volumes');
+    const { full, volumes: hasVolumes } = values;
+    const request = { ...parseBackup(name, { ...values, full: full || hasVolumes }, context), hasVolumes };
     return await (values.rotate ? (await backend()).rotateBackups() : (await backend()).backup(request));
   },
 });
@@ -199,6 +205,7 @@ export const restoreCommand = command({
   details: `The cluster must be stopped, on all its control-plane machines.
 FILE is a full backup, or a snapshot from \`naru backup\` or from etcd.
 A full backup also restores the keys and options, so the data directory may be empty.
+Of the volumes in a backup, those that no longer exist are restored.
 The previous data is kept in the data directory as kv-*.before-restore.`,
   usage: 'naru restore FILE [flags]',
   flags: restoreFlags,

@@ -32,10 +32,11 @@ function defaultRoute(): { readonly device: string; readonly gateway: string } |
   return device === undefined ? undefined : { device, gateway: Buffer.from(gateway, 'hex').toReversed().join('.') };
 }
 
-/** The IPv4 address of the default route's interface, or else `fallback`, or else any external one. */
-export function mainAddress(fallback?: string): string | undefined {
+/** The IPv4 address of the default route's interface, or else an external one: `preferred`, if the host has it. */
+export function mainAddress(preferred?: string): string | undefined {
   const routed = networkInterfaces()[defaultRoute()?.device ?? '']?.find(({ family }) => family === 'IPv4');
-  return routed?.address ?? fallback ?? addressesOf(ANY_ADDRESS)[0];
+  const all = addressesOf(ANY_ADDRESS);
+  return routed?.address ?? all.find((each) => each === preferred) ?? all[0];
 }
 
 /** The user's machine, as a Docker container reaches it. An engine in a virtual machine has a name for it; otherwise it is the gateway. */

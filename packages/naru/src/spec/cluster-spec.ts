@@ -48,7 +48,7 @@ export interface ClusterSpec {
 
 /** The processes of one data directory on this machine: those of a cluster, or of a node that has joined. */
 export interface MachineSpec {
-  readonly options: Pick<ClusterOptions, 'dataDir' | 'extraConfig'>;
+  readonly options: Pick<ClusterOptions, 'dataDir' | 'extraConfig' | 'localVolumeDir'>;
   readonly nodes: Nodes;
   readonly processes: readonly ProcessSpec[];
 }

@@ -30,6 +30,7 @@ function byFlag(options: Options): ReadonlyMap<string, string> {
     'registry-mirror': registries.mirrors?.map(({ registry, url }) => `${registry}=${url}`),
     'insecure-registry': registries.insecure,
     'registry-ca': registries.cas?.map(({ registry, pem }) => `${registry}=${digest(pem)}`),
+    'registry-credentials': registries.credentials?.map(({ registry }) => registry),
     'containerd-config': registries.containerdConfig && digest(registries.containerdConfig),
     'backup-interval': seconds(backups?.intervalMs),
     'backup-retention': backups?.retention,
@@ -51,7 +52,10 @@ function byFlag(options: Options): ReadonlyMap<string, string> {
 /** One line for each option that differs, such as `--nodes: 2 -> 3`. */
 export function optionChanges(before: Options, after: Options): readonly string[] {
   const [old, now] = [byFlag(before), byFlag(after)];
+  // Not even a digest of a password is shown, because it would allow guessing.
+  const hasNewPassword =
+    JSON.stringify(before.registries?.credentials) !== JSON.stringify(after.registries?.credentials);
   return [...new Set([...old.keys(), ...now.keys()])]
-    .filter((flag) => old.get(flag) !== now.get(flag))
+    .filter((flag) => old.get(flag) !== now.get(flag) || (flag === 'registry-credentials' && hasNewPassword))
     .map((flag) => `--${flag}: ${old.get(flag) ?? '(not set)'} -> ${now.get(flag) ?? '(not set)'}`);
 }

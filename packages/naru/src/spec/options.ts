@@ -34,6 +34,13 @@ export interface EtcdOptions {
   readonly key?: string | undefined;
 }
 
+export interface RegistryCredential {
+  readonly registry: string;
+  readonly username: string;
+  readonly password: string;
+  readonly identityToken: string;
+}
+
 /** A registry is named as in an image reference: `HOST` or `HOST:PORT`. */
 export interface RegistryOptions {
   /** Tried in order, before the registry itself. */
@@ -41,6 +48,8 @@ export interface RegistryOptions {
   /** Registries and mirrors that may use plain HTTP or an unverified certificate. */
   readonly insecure?: readonly string[];
   readonly cas?: readonly { readonly registry: string; readonly pem: string }[];
+  /** For registries and mirrors. They must never be printed. */
+  readonly credentials?: readonly RegistryCredential[];
   /** TOML to merge into containerd's configuration. */
   readonly containerdConfig?: string;
 }
@@ -163,8 +172,8 @@ interface OptionFlag {
   readonly defaultValue?: string;
   /** The component flag that gets the value. `naru join` and Compose then have the option too. */
   readonly passTo?: `${Exclude<Role, 'containerd'>}.${string}`;
-  /** Compose has a variable for the option, although it has no `passTo`. */
-  readonly hasVariable?: true;
+  /** Whether Compose has a variable for the option. Default: if it has a `passTo`. */
+  readonly hasVariable?: boolean;
   /** The separator of the saved elements of a list. Default: a comma. */
   readonly savedSeparator?: string;
   /** The option cannot be changed after the cluster is created. */
@@ -341,6 +350,15 @@ export const optionFlags = {
     },
     description:
       "hostPath directories of which each container node gets its own, initially empty one, instead of the host's. Replaces the saved list.",
+  },
+  'local-volume-dir': {
+    option: 'localVolumeDir',
+    passTo: 'kubelet.local-volume-dir',
+    hasVariable: false,
+    type: 'string',
+    check: (value) => (value.startsWith('/') ? undefined : 'must be an absolute path'),
+    description:
+      'Existing directory, such as the mount point of a second disk, for new volumes of the default StorageClass. naru uses only its subdirectory naru-volumes. (default in the data directory)',
   },
   'node-capacity': {
     option: 'nodeCapacity',

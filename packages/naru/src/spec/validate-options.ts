@@ -30,9 +30,17 @@ export const loopbackServerOf = (etcd: EtcdOptions | undefined): string | undefi
   etcd?.servers.find((each) => /^(?:localhost|127\..*|\[::1\])$/u.test(new URL(each).hostname));
 
 /** Names the option that rules out a compact cluster, if there is one. */
-export function compactConflict({ kv, apiservers, etcd, machines }: ClusterOptions): string | undefined {
+export function compactConflict({
+  kv,
+  apiservers,
+  etcd,
+  hostNode,
+  machine,
+  machines,
+}: ClusterOptions): string | undefined {
   if (etcd !== undefined) return 'an external etcd (--etcd-servers)';
-  if (machines !== undefined) return 'a control plane that is open to other machines';
+  if ((machine !== undefined && hostNode !== true) || machines !== undefined)
+    return 'a control plane that is open to other machines';
   if (kv !== 1) return `${kv} store members (--kv, which is fixed when the cluster is created)`;
   return apiservers === 1 ? undefined : `${apiservers} API servers (--apiservers)`;
 }
@@ -126,6 +134,9 @@ function addonProblems(options: ClusterOptions): readonly Problem[] {
     cni === 'none' &&
       (runtime === 'process' || runtime === 'hollow') &&
       '--cni none requires a runtime that runs images; see `naru doctor`',
+    options.localVolumeDir &&
+      runtime === 'hollow' &&
+      '--local-volume-dir cannot be used with hollow nodes, which store no volumes',
     privateHostPaths &&
       (runtime !== 'containerd' || machine !== undefined) &&
       '--private-host-path applies only to the nodes that --runtime containerd or docker creates on one machine',

@@ -12,6 +12,12 @@ const registries = object(
     mirrors: array(object({ registry: nonEmptyString, url: nonEmptyString }, { required: ['registry', 'url'] })),
     insecure: strings,
     cas: array(object({ registry: nonEmptyString, pem: nonEmptyString }, { required: ['registry', 'pem'] })),
+    credentials: array(
+      object(
+        { registry: nonEmptyString, username: string, password: string, identityToken: string },
+        { required: ['registry', 'username', 'password', 'identityToken'] },
+      ),
+    ),
     containerdConfig: string,
   },
   { additionalProperties: true },

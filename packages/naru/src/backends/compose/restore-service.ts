@@ -60,6 +60,7 @@ export async function runRestore(
     await checkKeys(topology, backup);
     const finish = async (): Promise<void> => await installKeys(topology.pki, backup.keys);
     await restoreMembers({ file: snapshot, topology, pathsOf, flags, finish }, context);
+    if (backup.volumes !== undefined) context.remark("warning: the backup's volumes were not restored");
     if (backup.options !== undefined)
       context.remark(
         "warning: the backup's options and the files that they name were not restored; set them with FLAGS",

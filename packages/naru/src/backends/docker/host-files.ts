@@ -39,13 +39,15 @@ export async function collectHostFiles(given: readonly Flag[], cwd: string): Pro
   const flags: Flag[] = [];
   for (const { name, value } of given) {
     if (name.startsWith('etcd-')) throw new UsageError(`--${name}: --runtime docker does not support an external etcd`);
-    if (name === 'container-runtime-endpoint') throw new UsageError(`--${name} cannot be used with --runtime docker`);
+    if (name === 'container-runtime-endpoint' || name === 'local-volume-dir')
+      throw new UsageError(`--${name} cannot be used with --runtime docker`);
     if (name === 'backup-dir')
       throw new UsageError(
         `--${name} cannot be used with --runtime docker; \`naru backup FILE --full\` writes to the host`,
       );
     if (name === 'extra-config') for (const each of value.split(',')) refuseHostPath(each);
-    if (name === 'containerd-config') flags.push({ name, value: await copy(name, value) });
+    if (name === 'containerd-config' || name === 'registry-credentials')
+      flags.push({ name, value: await copy(name, value) });
     else if (name === 'registry-ca')
       for (const each of value.split(',')) {
         const start = each.indexOf('=') + 1;

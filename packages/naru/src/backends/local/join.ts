@@ -26,7 +26,7 @@ import { NodeClient } from '../../membership/joining/node-client.ts';
 import { NodeProbe } from '../../membership/joining/node-probe.ts';
 import { awaitServer } from '../../membership/joining/server-outage.ts';
 import { knownServers, ServerTracker } from '../../membership/joining/server-tracker.ts';
-import { addressOf, sourceAddressFor } from '../../membership/joining/source-address.ts';
+import { addressOf, describeRouter, sourceAddressFor } from '../../membership/joining/source-address.ts';
 import { readPem } from '../../pki/pem-files.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { mergeExtraConfig } from '../../spec/extra-config.ts';
@@ -37,6 +37,7 @@ import { isForNodes, joinRows, withoutDefaults } from '../../spec/option-rows.ts
 import type { ClusterOptions } from '../../spec/options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { readJoinOptions, resolveOptions, saveJoinOptions } from '../../state/saved-options.ts';
+import { createDiskVolumes } from '../../state/volume-directories.ts';
 import { lockDataDir, lockStopped } from '../../supervisor/data-dir-lock.ts';
 import type { JoinRequest } from '../backend.ts';
 import { clearForStart, commitOptions, isTakingOver, reportRunning } from './start.ts';
@@ -176,6 +177,8 @@ async function joinAsNode(
   )
     return 1;
   print(`joining ${options.server} as ${options.nodeName} (${nodeIpsOf(options)})`);
+  const router = server === undefined ? undefined : await describeRouter(options);
+  if (router !== undefined) context.remark(router);
   for (const line of hostRuntimeNotice(nodes.node) ?? []) print(line);
   if (!request.detach) return await superviseNode(machine, timeoutMs, context);
   // The supervisor is another process, and takes the lock itself.
@@ -203,6 +206,7 @@ async function enterControlPlane(request: JoinRequest, context: CommandContext):
   const machine = { name, address: nodeIp ?? (await sourceAddressFor(await addressOf(server))), labels };
   requireChosenIpv6(nodeIpv6, ipv6Beside(machine.address, nodeIpv6), machine.address);
   const hostRuntime = choice && (await checkHostRuntime(choice, runDirOf(name), context));
+  await createDiskVolumes(request.rowOptions);
   await joinControlPlane({
     dataDir,
     server,

@@ -14,6 +14,7 @@ import { leaveControlPlane } from '../../membership/control-plane/leave-control-
 import { backupSettings, type BackupOptions } from '../../spec/options.ts';
 import { emptyDataDir, readOwnership } from '../../state/data-dir.ts';
 import { lastGoodMachine, lastGoodOptions } from '../../state/saved-options.ts';
+import { diskVolumesOf, volumesIn } from '../../state/volume-directories.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
 import { endDeletedCluster } from '../../supervisor/deleted-data-dir.ts';
 import { undoMerges } from '../operations/merge-kubeconfig.ts';
@@ -81,6 +82,7 @@ async function deleteMachine(context: CommandContext): Promise<void> {
   else if (process.getuid?.() !== 0) return await resetInUserNamespace(context);
   else if (!isInner && (await findClusterProcesses(dataDir)).length > 0)
     throw new Error('the cluster is still running');
+  const disk = diskVolumesOf((await lastGoodMachine(dataDir))?.options ?? {});
   const remaining = await emptyDataDir(dataDir, ownership);
   const kept = await findBackups(dataDir, backups);
   const left = remaining.filter((path) => !kept.some(({ dir }) => path.startsWith(`${relative(dataDir, dir)}/`)));
@@ -96,6 +98,8 @@ async function deleteMachine(context: CommandContext): Promise<void> {
       `kept the backups in ${dir}; they contain the cluster's keys and Secrets. To restore the latest:\n` +
         `  ${commandLine(`restore ${shellWord(join(dir, names.at(-1) ?? ''))}`, context)}`,
     );
+  // Other clusters may have volumes there too.
+  if (volumesIn(disk).length > 0) context.print(`kept the volumes in ${disk}; delete them if you do not need them`);
   if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
 }
 

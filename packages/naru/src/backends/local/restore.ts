@@ -5,6 +5,7 @@ import { UsageError } from '@naru/component';
 import { isArchive, readArchive, type Configuration } from '../../backups/backup-archive.ts';
 import { readKeys } from '../../backups/cluster-keys.ts';
 import { planRestore } from '../../backups/restore-plan.ts';
+import { checkVolumeTargets, restoreVolumes } from '../../backups/volume-backup.ts';
 import { RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import {
@@ -62,12 +63,14 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
     throw new RefusedError(
       "this cluster uses an external etcd; restore it with etcd's `snapshot restore`, or pass --to-kv-raft to migrate to the built-in store",
     );
+  checkVolumeTargets(backup?.volumes ?? [], options);
   const former = await formerMachines(restoring);
   // The restored store has members on this machine only.
   const topology = describeCluster({ ...options, machines: undefined, etcd: keepsEtcd ? etcd : undefined });
   const prepare = await claimDataDir(dataDir, 'cluster');
   const finish = async (store?: StoreMark): Promise<void> => {
     await plan?.install();
+    if (backup?.volumes !== undefined) await restoreVolumes(request.file, options, context);
     await recordSupersession(dataDir, store, former);
     await forgetMachines(dataDir);
     if (plan?.adoptsOptions === true || etcd !== undefined) await saveOptions(topology.options);

@@ -10,6 +10,7 @@ import { files } from '../../spec/data-dir-layout.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
 import { protectNodeDirs, readOwnership } from '../../state/data-dir.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
+import { changeDiskVolumes } from '../../state/volume-directories.ts';
 import { checkComponentFlags } from '../../supervisor/check-config.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import { isAfterHandover } from '../../supervisor/handover.ts';
@@ -82,6 +83,7 @@ export async function commitOptions<T extends MachineSpec['options'] & Parameter
   const added = options.extraConfig?.filter((each) => before?.extraConfig?.includes(each) !== true) ?? [];
   await checkComponentFlags(processes, added, context);
   await check?.();
+  await changeDiskVolumes(before, options);
   if ((await readOwnership(context.dataDir)) === undefined)
     throw new RefusedError(`${context.dataDir} was deleted during the start`);
   await save(options);

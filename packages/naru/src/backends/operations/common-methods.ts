@@ -1,5 +1,5 @@
 /** The methods that local and Compose clusters share, because both are reached from this process. */
-import { createLogger } from '@naru/component';
+import { createLogger, UsageError } from '@naru/component';
 import { takeFullBackup } from '../../backups/full-backup.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
@@ -49,12 +49,12 @@ export function commonMethods(
       return await followCluster(await topology(), context, options);
     },
     member: async (request) => await manageMembers(request, await topology(), requireRunning, context),
-    async backup({ isFull, file, forEtcd }) {
+    async backup({ isFull, hasVolumes, file, forEtcd }) {
       const cluster = await topology();
-      await (isFull ? takeFullBackup : takeBackup)(
-        { topology: cluster, file, stopped: stopped(cluster), forEtcd },
-        context,
-      );
+      if (hasVolumes === true && cluster.place.kind === 'compose')
+        throw new UsageError('--volumes: under Compose, only the nodes have their volumes');
+      const options = { topology: cluster, file, stopped: stopped(cluster), forEtcd };
+      await (isFull ? takeFullBackup({ ...options, hasVolumes }, context) : takeBackup(options, context));
       if (file !== undefined) await printSize(file, context);
     },
     listTokens: async () => await listTokens(context),

@@ -103,7 +103,8 @@ export async function createToken(
   await open();
   const flags = `--token ${token.id}.${token.secret} --ca-hash ${caCertHash(ca)}`;
   if (toOpen === undefined) {
-    context.remark('To add a node, run this as root on another host in the same network:');
+    const hasOverlay = settings.network.cni === 'none' && settings.network.nodeCidr === undefined;
+    context.remark(`To add a node, run this as root on another host${hasOverlay ? '' : ' in the same network'}:`);
     return context.print(`naru join ${server} ${flags}`);
   }
   const certificateKey = newCertificateKey();

@@ -1,20 +1,27 @@
 import { globSync } from 'node:fs';
-import { basename, join, sep } from 'node:path';
-import { isLocalVolume, persistentVolumes, type PersistentVolume } from '@naru/api';
+import { basename, join } from 'node:path';
+import { isLocalVolume, localVolumeDirectories, persistentVolumes, type PersistentVolume } from '@naru/api';
 import { followKubeconfig, RestClient, SharedInformer } from '@naru/client';
 import { createLogger, messageOf, systemEnvironment } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { files } from '../../spec/data-dir-layout.ts';
 import { flagValue } from '../../spec/process-spec.ts';
 import type { Topology } from '../../spec/topology.ts';
+import { diskVolumesOf, volumesIn } from '../../state/volume-directories.ts';
 import { shortList } from '../progress.ts';
 
-/** The directories of provisioned volumes that no kubelet has any more. */
-function findStranded({ options: { dataDir }, processes }: Topology): readonly string[] {
+/** The directories of provisioned volumes that no kubelet may have any more. */
+function findStranded({ options, processes }: Topology): readonly string[] {
+  const { dataDir } = options;
   const roots = processes.flatMap(({ args }) => flagValue(args, 'root-dir') ?? []);
-  return globSync('node-+([0-9])/local-volumes/pvc-*', { cwd: dataDir })
-    .map((path) => join(dataDir, path))
-    .filter((path) => !roots.some((root) => path.startsWith(root + sep)));
+  const removed = globSync('node-+([0-9])', { cwd: dataDir })
+    .map((name) => join(dataDir, name))
+    .filter((path) => !roots.includes(path));
+  // All nodes of this host share the directory on a second disk.
+  const shared = (removed.length > 0 && diskVolumesOf(options)) || [];
+  return [removed.map((root) => join(root, localVolumeDirectories.inRootDir)), shared]
+    .flat()
+    .flatMap((dir) => volumesIn(dir).map((name) => join(dir, name)));
 }
 
 /**

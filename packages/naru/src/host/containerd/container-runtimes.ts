@@ -9,6 +9,7 @@ import { redirectionsOf, type NodeDirectories } from '../../spec/node-directorie
 import type { ClusterOptions, RegistryOptions } from '../../spec/options.ts';
 import { builtInImages } from '../images/built-in-images.ts';
 import { prepareHostsDirectory } from '../registries/hosts-directory.ts';
+import { authConfigs } from '../registries/registry-hosts.ts';
 import { findCniPluginDir, mayLowerOomScore, missingAsRoot, refuseMissing } from '../requirements.ts';
 import { writeCniConfig } from './cni-config.ts';
 import { linkCniPlugins, pluginDirOf } from './cni-plugins.ts';
@@ -75,8 +76,9 @@ export class ContainerRuntimes implements AsyncDisposable {
       const cniPluginDir = pluginDirOf(containerdDir);
       const config = { ...node, cniPluginDir, hasBuiltInNetwork, restrictOomScoreAdj: !mayLowerOomScore() };
       const hostsDir = await prepareHostsDirectory(registries, config);
-      const text = withDropIn(containerdConfig({ ...config, hostsDir, disableCgroup }), registries.containerdConfig);
-      // The drop-in may have registry credentials.
+      const own = containerdConfig({ ...config, hostsDir, authConfigs: authConfigs(registries), disableCgroup });
+      const text = withDropIn(own, registries.containerdConfig);
+      // It may have registry credentials.
       await writeDurably(join(containerdDir, 'config.toml'), text, { mode: 0o600 });
       if (hasBuiltInNetwork) await writeCniConfig(containerdDir, { bridge, plugins });
     }

@@ -1,4 +1,5 @@
 import { join, relative } from 'node:path';
+import { stringify } from 'smol-toml';
 import { canLoadAppArmorProfiles } from '@naru/node';
 import { redirectionOf } from '@naru/node/host-paths';
 import { cniConfDirOf, cniTemplateOf, containerdSocket, pauseImageName } from '../../spec/host-runtime.ts';
@@ -10,6 +11,8 @@ interface ContainerdOptions extends NodeDirectories {
   readonly cniPluginDir: string;
   /** Holds a hosts.toml for each configured registry. */
   readonly hostsDir: string;
+  /** The credentials of registries and mirrors, by host. */
+  readonly authConfigs?: Readonly<Record<string, object>>;
   /** Set if the host does not allow lowering oom_score_adj. Containers then get no lower value than containerd's own. */
   readonly restrictOomScoreAdj: boolean;
   /** Set if no cgroup can be created. */
@@ -30,6 +33,7 @@ export function containerdConfig({
   hasBuiltInNetwork,
   cniPluginDir,
   hostsDir,
+  authConfigs: configs = {},
   restrictOomScoreAdj,
   disableCgroup = false,
 }: ContainerdOptions): string {
@@ -38,6 +42,7 @@ export function containerdConfig({
     const own = redirectionOf(privatePaths, path);
     return quote(own === undefined ? path : join(own.actual, relative(own.standard, path)));
   });
+  const credentials = { plugins: { 'io.containerd.grpc.v1.cri': { registry: { configs } } } };
   return `version = 2
 root = ${quote(join(containerdDir, 'root'))}
 state = ${quote(join(runFolder, 'state'))}
@@ -71,7 +76,7 @@ disabled_plugins = [
     conf_template = ${quote(hasBuiltInNetwork ? cniTemplateOf(containerdDir) : '')}
   [${cri}.registry]
     config_path = ${quote(hostsDir)}
-`;
+${Object.keys(configs).length === 0 ? '' : stringify(credentials)}`;
 }
 
 /** The CNI configuration template. The kubelet fills in the pod CIDRs, unless `allocated` has them already. */

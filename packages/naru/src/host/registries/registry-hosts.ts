@@ -54,6 +54,18 @@ export function hostsFiles(options: RegistryOptions, directory: string): Readonl
   return files;
 }
 
+/** containerd's `registry.configs`. It sends each credential only to its own host, so a mirror never sees a registry's password. */
+export function authConfigs({ credentials = [] }: RegistryOptions): Readonly<Record<string, object>> {
+  const entries = credentials.flatMap(({ registry, username, password, identityToken }) => {
+    // With a user name, containerd would not use the token.
+    const auth = identityToken === '' ? { username, password } : { identitytoken: identityToken };
+    return withLocalhost(`https://${apiHostOf(registry)}`).map(
+      (url) => [url.slice('https://'.length), { auth }] as const,
+    );
+  });
+  return Object.fromEntries(entries);
+}
+
 /** The ports of the registries and mirrors that are on the host's loopback address. */
 export function loopbackPorts({ mirrors = [], insecure = [], cas = [] }: RegistryOptions): readonly number[] {
   const urls = [

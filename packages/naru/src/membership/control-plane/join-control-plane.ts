@@ -1,6 +1,6 @@
 /** The first run of `naru join --control-plane`: fetches the cluster's keys, lists this machine, and writes its data directory. */
 import { join } from 'node:path';
-import { configMaps, isStatusError, nodes, secrets } from '@naru/api';
+import { isStatusError, nodes, secrets } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
 import { keyFiles } from '../../backups/cluster-keys.ts';
@@ -22,8 +22,8 @@ import { saveAgreement } from '../../state/agreement-file.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { saveMachineList, saveOptions } from '../../state/saved-options.ts';
 import { StoreRecord } from '../../store/store-record.ts';
-import { decodeSettings, NETWORK, TOKEN_NAMESPACE, type ClusterSettings } from '../joining/cluster-objects.ts';
-import { fetchClusterCa } from '../joining/discovery.ts';
+import { TOKEN_NAMESPACE, type ClusterSettings } from '../joining/cluster-objects.ts';
+import { fetchClusterCa, fetchSettings } from '../joining/discovery.ts';
 import {
   etcdFiles,
   inheritExtraConfig,
@@ -61,8 +61,8 @@ async function fetchInvitation(request: ControlPlaneJoin): Promise<readonly [Inv
     const problem = error.reason === 'Unauthorized' ? 'is invalid or has expired' : 'is only valid for nodes';
     throw new UsageError(`--token ${problem}; create one with \`naru token create --control-plane\``);
   });
-  const { data = {} } = await client.get(configMaps, NETWORK.name, NETWORK);
-  return [unseal(Buffer.from(secret.data?.[INVITATION_FIELD] ?? '', 'base64'), certificateKey), decodeSettings(data)];
+  const settings = await fetchSettings(client);
+  return [unseal(Buffer.from(secret.data?.[INVITATION_FIELD] ?? '', 'base64'), certificateKey), settings];
 }
 
 async function optionsOf(

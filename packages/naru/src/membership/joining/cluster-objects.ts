@@ -20,6 +20,7 @@ import type { RegistryOptions } from '../../spec/options.ts';
 export const INFO = { namespace: 'kube-public', name: 'cluster-info' } as const;
 export const NETWORK = { namespace: 'kube-system', name: 'naru-network' } as const;
 export const PROXY_TOKEN = { namespace: 'kube-system', name: 'naru-kube-proxy-token' } as const;
+export const CREDENTIALS = { namespace: 'kube-system', name: 'naru-registry-credentials' } as const;
 export const TOKEN_NAMESPACE = 'kube-system';
 const BOOTSTRAPPERS = 'system:bootstrappers';
 const PROXY_ACCOUNT = 'kube-proxy';
@@ -30,14 +31,33 @@ export interface ClusterSettings {
   readonly registries?: RegistryOptions | undefined;
 }
 
-/** The data of the `NETWORK` ConfigMap. The containerd configuration is left out, because it refers to one host's programs. */
+/**
+ * The data of the `NETWORK` ConfigMap. The containerd configuration is left out, because it refers to one host's programs. The
+ * registry credentials are in the Secret `CREDENTIALS`.
+ */
 function encodeSettings({ network, registries = {} }: ClusterSettings): Readonly<Record<string, string>> {
   const { cni, ...ranges } = network;
-  return { ...ranges, ...(cni && { cni }), registries: JSON.stringify({ ...registries, containerdConfig: undefined }) };
+  return {
+    ...ranges,
+    ...(cni && { cni }),
+    registries: JSON.stringify({ ...registries, containerdConfig: undefined, credentials: undefined }),
+  };
 }
 
-export function decodeSettings({ registries = '{}', ...network }: Readonly<Record<string, string>>): ClusterSettings {
-  return { network: network as ClusterNetwork, registries: JSON.parse(registries) as RegistryOptions };
+const encodeCredentials = ({
+  registries: { credentials } = {},
+}: ClusterSettings): Readonly<Record<string, string>> => ({
+  registries: Buffer.from(JSON.stringify({ credentials })).toString('base64'),
+});
+
+/** @param secret the data of the Secret `CREDENTIALS` */
+export function decodeSettings(
+  { registries = '{}', ...network }: Readonly<Record<string, string>>,
+  secret: Readonly<Record<string, string>> = {},
+): ClusterSettings {
+  const parse = (text: string): RegistryOptions => JSON.parse(text || '{}') as RegistryOptions;
+  const credentials = parse(Buffer.from(secret['registries'] ?? '', 'base64').toString());
+  return { network: network as ClusterNetwork, registries: { ...parse(registries), ...credentials } };
 }
 
 /** A bootstrap token, written as `ID.SECRET`. */
@@ -102,6 +122,8 @@ export function clusterObjects(settings: ClusterSettings, kubeconfig: string): r
       configmaps: NETWORK.name,
       secrets: PROXY_TOKEN.name,
     }),
+    managed(secrets, { metadata: CREDENTIALS, data: encodeCredentials(settings) }),
+    ...grant(CREDENTIALS, group(BOOTSTRAPPERS), { secrets: CREDENTIALS.name }),
     // TLS bootstrapping: kubelets may request certificates with a token, and renew them with their current certificate.
     grantToAll('node-bootstrapper', 'system:node-bootstrapper', group(BOOTSTRAPPERS)),
     grantToAll('node-client', `${requests}:nodeclient`, group(BOOTSTRAPPERS)),

@@ -6,7 +6,7 @@ import { RestClient } from '@naru/client';
 import { newKubeconfig, UsageError, writeDurably, type Kubeconfig } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
 import { identityFiles } from '../../spec/joined-node.ts';
-import { decodeSettings, INFO, NETWORK, PROXY_TOKEN, type ClusterSettings } from './cluster-objects.ts';
+import { CREDENTIALS, decodeSettings, INFO, NETWORK, PROXY_TOKEN, type ClusterSettings } from './cluster-objects.ts';
 
 interface JoinRequest {
   readonly server: string;
@@ -31,6 +31,16 @@ export async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<s
   return ca;
 }
 
+/** @param client authenticates with a bootstrap token */
+export async function fetchSettings(client: RestClient): Promise<ClusterSettings> {
+  const { data = {} } = await client.get(configMaps, NETWORK.name, NETWORK);
+  const secret = await client.get(secrets, CREDENTIALS.name, CREDENTIALS).catch((error: unknown) => {
+    // An earlier release has created the token.
+    if (!isStatusError(error) || !['Forbidden', 'NotFound'].includes(error.reason)) throw error;
+  });
+  return decodeSettings(data, secret?.data);
+}
+
 const kubeconfigOf = (server: string, ca: string, token: string): string =>
   `${JSON.stringify(newKubeconfig({ cluster: 'naru', user: 'node' }, { server, tls: { ca }, token }), undefined, 2)}\n`;
 
@@ -48,7 +58,7 @@ export async function discover(request: JoinRequest, dataDir: string): Promise<C
       if (!isStatusError(error) || !['Unauthorized', 'Forbidden'].includes(error.reason)) throw error;
       throw new UsageError('--token is invalid or has expired; create a new one with `naru token create`');
     });
-  const { data = {} } = await asBootstrapper(client.get(configMaps, NETWORK.name, NETWORK));
+  const settings = await asBootstrapper(fetchSettings(client));
   const proxy = await asBootstrapper(client.get(secrets, PROXY_TOKEN.name, PROXY_TOKEN));
   const proxyToken = Buffer.from(proxy.data?.['token'] ?? '', 'base64').toString();
   const write = async (file: string, text: string): Promise<void> => {
@@ -57,7 +67,7 @@ export async function discover(request: JoinRequest, dataDir: string): Promise<C
   await write(identityFiles.authority, ca);
   await write(identityFiles.bootstrap, kubeconfigOf(server, ca, token));
   await write(identityFiles.kubeProxy, kubeconfigOf(server, ca, proxyToken));
-  return decodeSettings(data);
+  return settings;
 }
 
 /** The hash by which a joining node pins the cluster CA: `sha256:` and the digest of the public key, in kubeadm's format. */

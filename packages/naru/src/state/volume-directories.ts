@@ -1,0 +1,46 @@
+/** The directories in which this machine's kubelets keep the volumes of the default StorageClass. */
+import { existsSync, globSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { localVolumeDirectories } from '@naru/api';
+import { invalidArgument, messageOf } from '@naru/component';
+import { RefusedError } from '../base/errors.ts';
+import { shellWord } from '../base/shell.ts';
+import type { NodeOptions } from '../spec/options.ts';
+
+type Options = Pick<NodeOptions, 'localVolumeDir'>;
+
+/** naru's own directory in --local-volume-dir. */
+export const diskVolumesOf = ({ localVolumeDir }: Options): string | undefined =>
+  localVolumeDir && join(localVolumeDir, localVolumeDirectories.onDisk);
+
+/** The names of the volumes in a directory, which need not exist. */
+export const volumesIn = (dir: string | undefined): readonly string[] =>
+  dir === undefined ? [] : globSync('pvc-*', { cwd: dir }).toSorted();
+
+/** Other users of the host must not reach the volumes, which are open to any user ID. @throws UsageError */
+export async function createDiskVolumes(options: Options): Promise<void> {
+  const dir = diskVolumesOf(options);
+  if (dir === undefined || existsSync(dir)) return;
+  await mkdir(dir, { mode: 0o700 }).catch((error: unknown) => {
+    throw invalidArgument('local-volume-dir', options.localVolumeDir ?? '', messageOf(error));
+  });
+}
+
+/**
+ * Prepares a changed --local-volume-dir. An unchanged one is left alone, because its disk may not be mounted yet.
+ * @throws RefusedError if the kubelets would no longer find a volume
+ */
+export async function changeDiskVolumes(before: Options = {}, now: Options): Promise<void> {
+  const [from, to] = [diskVolumesOf(before), diskVolumesOf(now)];
+  if (from === to) return;
+  await createDiskVolumes(now);
+  const lost = volumesIn(from).filter((name) => to === undefined || !existsSync(join(to, name)));
+  if (lost.length > 0)
+    throw new RefusedError(
+      `--local-volume-dir: ${from} still has volumes, such as ${lost[0]}. First move them ` +
+        (to === undefined
+          ? `to ${localVolumeDirectories.inRootDir} in their node's directory`
+          : `with: mv ${shellWord(from ?? '')}/pvc-* ${shellWord(to)}`),
+    );
+}
