@@ -83,6 +83,11 @@ export async function ensureBindfs(): Promise<string> {
   return (await onPath('bindfs')) ?? (await installDebian('bindfs', 'bindfs'));
 }
 
+/** ufw, which stays off on this host, and the programs of a WireGuard tunnel in userspace. */
+export async function ensureNetworkProgram(name: 'ufw' | 'wg' | 'wireguard-go'): Promise<string> {
+  return (await onPath(name)) ?? (await installDebian(name, name === 'wg' ? 'wireguard-tools' : name));
+}
+
 /** etcd's server, as an oracle. */
 export async function ensureEtcd(): Promise<string> {
   return (await onPath('etcd')) ?? (await installDebian('etcd', 'etcd-server'));
@@ -316,6 +321,14 @@ export async function ensureSystemd(): Promise<void> {
 /** The program that creates the virtual machine's disk. */
 export async function ensureMke2fs(): Promise<string> {
   return (await onPath('mke2fs')) ?? (await installDebian('mke2fs', 'e2fsprogs'));
+}
+
+/** mount.nfs and the programs of the kernel's NFS server. They are unpacked, so that no service starts. @returns their root */
+export async function ensureNfs(): Promise<string> {
+  const packages = ['nfs-common', 'nfs-kernel-server', 'libwrap0', 'netbase'];
+  const dir = await ensureCached('debian-nfs', async (to) => await unpackDebian(packages, to));
+  if (dir === undefined) throw new Error(`failed to unpack Debian's ${packages.join(', ')}`);
+  return dir;
 }
 
 /** AppArmor's profile compiler. It is unpacked, because installing it would load profiles on this host. */

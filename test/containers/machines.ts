@@ -92,6 +92,15 @@ export class Machines implements AsyncDisposable {
     this.#systems.set(machine, await MachineSystem.boot({ hostname: machine, networkNamespace }));
   }
 
+  /** Keeps a booted machine's changes to the system's directories from the host and the other machines, until it is powered off. */
+  async overlaySystem(machine: string): Promise<void> {
+    const script = `for dir in /etc /opt /var/lib /var/log; do
+      mkdir -p /run/upper$dir /run/work$dir
+      mount -t overlay -o lowerdir=$dir,upperdir=/run/upper$dir,workdir=/run/work$dir overlay $dir
+    done`;
+    await this.within(machine, 'sh', '-ec', script);
+  }
+
   /** Kills all processes of a booted machine. Its peers receive no reset, and only its files remain. */
   async powerOff(machine: string): Promise<void> {
     await this.cut(machine);

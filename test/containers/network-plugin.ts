@@ -46,10 +46,12 @@ export function nodeAgent(name: string, script: string, hostPaths: readonly stri
   };
 }
 
-export function networkPlugin({ items }: KubeList<Node>): readonly object[] {
+/** @param nextHopOf the address through which a node's pods are routed. Default: the node's own */
+export function networkPlugin({ items }: KubeList<Node>, nextHopOf?: (node: string) => string): readonly object[] {
   const name = 'test-net';
   const nodes = items.map(
-    ({ metadata, spec, status }) => `${metadata.name} ${status?.addresses?.[0]?.address} ${spec?.podCIDR}\n`,
+    ({ metadata, spec, status }) =>
+      `${metadata.name} ${nextHopOf?.(metadata.name ?? '') ?? status?.addresses?.[0]?.address} ${spec?.podCIDR}\n`,
   );
   const plugins = [{ type: name }, { type: 'portmap', capabilities: { portMappings: true } }];
   const conflist = JSON.stringify({ name, cniVersion: '0.3.1', plugins });

@@ -2,7 +2,7 @@
 //
 //   small-internet.ts ADDRESS OCI-LAYOUT [TLS-CERTIFICATE TLS-KEY]      with a certificate it serves only HTTPS
 //
-// With ADDRESS:PORT it is only a registry, on that address and port.
+// With ADDRESS:PORT it is only a registry, on that address and port. With $LOGIN as USER:PASSWORD, it requires that login.
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
@@ -30,6 +30,11 @@ if (port === undefined) names.bind(53, address);
 
 const index = JSON.parse(readFileSync(join(layout, 'index.json'), 'utf8')) as { readonly manifests: Descriptor[] };
 const serve: RequestListener = (request, response) => {
+  const login = process.env['LOGIN'];
+  if (login !== undefined && request.headers.authorization !== `Basic ${btoa(login)}`) {
+    response.writeHead(401, { 'www-authenticate': 'Basic realm="registry"' }).end();
+    return;
+  }
   const [path = ''] = (request.url ?? '').split('?');
   const [manifest] = index.manifests;
   const [, kind, reference = ''] = /^\/v2\/.+\/(manifests|blobs)\/(.+)$/u.exec(path) ?? [];

@@ -38,7 +38,7 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
   );
   const files = { 'ca.crt': ca.pem.cert, 'tls.crt': cert, 'tls.key': key, 'drop-in.toml': DROP_IN };
   for (const [name, text] of Object.entries(files)) await writeFile(join(dir, name), text);
-  const serve = async (address: string, ...tls: readonly string[]): Promise<void> => {
+  const serve = async (address: string, tls: readonly string[] = [], login?: string): Promise<void> => {
     const program = [
       process.execPath,
       join(import.meta.dirname, '..', 'containers', 'small-internet.ts'),
@@ -48,18 +48,31 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
     ];
     const child = spawn('nsenter', [`--net=/run/netns/${machines.namespaceOf('control')}`, ...program], {
       cwd: dir,
+      env: { ...process.env, LOGIN: login },
     });
     stack.defer(() => void child.kill());
     await once(child.stdout, 'data');
   };
   await serve('127.0.0.1:5000');
   for (const address of ['127.0.0.1:5001', '127.0.0.1:5002', `${control}:5003`, `${control}:5004`])
-    await serve(address, 'tls.crt', 'tls.key');
+    await serve(address, ['tls.crt', 'tls.key']);
+  const [ownLogin, mirrorLogin] = ['me:first "secret"', 'robot:second-secret'];
+  const [registry, mirror, stranger] = [`${control}:5005`, `${control}:5006`, `${control}:5007`];
+  for (const [address, login] of [
+    [registry, ownLogin],
+    [mirror, mirrorLogin],
+    [stranger, ownLogin],
+  ] as const)
+    await serve(address, [], login);
+  const auths = { [registry]: { auth: btoa(ownLogin) }, [mirror]: { auth: btoa(mirrorLogin) } };
+  await writeFile(join(dir, 'config.json'), JSON.stringify({ auths }));
 
   const flags = [
     '--registry-mirror=docker.io=http://localhost:4999,docker.io=http://localhost:5000',
     `--registry-mirror=quay.example=https://localhost:5001,joined.example=https://${control}:5003`,
-    '--insecure-registry=localhost:5000,localhost:5002',
+    `--registry-mirror=private.example=http://${mirror},${registry}=http://${stranger},${stranger}=http://${stranger}`,
+    `--insecure-registry=localhost:5000,localhost:5002,${registry}`,
+    '--registry-credentials=config.json',
     `--registry-ca=localhost:5001=ca.crt,${control}:5003=ca.crt`,
     '--containerd-config=drop-in.toml',
   ];
@@ -75,7 +88,7 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
   t.notMatch((await readdir('/run/netns')).join(), `naru-${portBase}-`, 'the refused start leaves no namespaces');
   await removeTree(join(own, 'docker.io'));
   // The options are saved with the contents of their files.
-  for (const name of ['ca.crt', 'drop-in.toml']) await rm(join(dir, name));
+  for (const name of ['ca.crt', 'drop-in.toml', 'config.json']) await rm(join(dir, name));
   await machines.naru('control', 'up', '--detach');
   const [, , ...words] = (await machines.naru('control', 'token', 'create')).trim().split(' ');
   await machines.naru('joined', 'join', ...words, '--detach', '--node-name=joined');
@@ -89,6 +102,9 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
     'own-hosts-file': ['node-1', 'own.example/a:1'],
     'handler-of-drop-in': ['node-1', 'busybox:1', 'other'],
     'inherited-mirror': ['joined', 'joined.example/a:1'],
+    'registry-login': ['joined', `${registry}/a:1`],
+    'mirror-login': ['joined', 'private.example/a:1'],
+    'no-login': ['joined', `${stranger}/a:1`],
     untrusted: ['joined', `${control}:5004/a:1`],
   };
   const items = [
@@ -115,5 +131,15 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
     },
     { deadlineMs: DEADLINE_MS },
   );
-  for (const name of Object.keys(pulls)) t.match(outcomes[name], name === 'untrusted' ? /x509/u : /^Completed$/u, name);
+  const failures: Readonly<Record<string, RegExp>> = {
+    untrusted: /x509/u,
+    'no-login': /401 Unauthorized|no basic auth credentials/u,
+  };
+  for (const name of Object.keys(pulls)) t.match(outcomes[name], failures[name] ?? /^Completed$/u, name);
+  const visible =
+    'cat control/logs/* joined/logs/*; ps -eo args; find control joined -type f -perm /o=r -name "*.toml" -exec cat {} +';
+  const shown =
+    (await machines.within('control', 'sh', '-c', visible)) +
+    (await kubectl('get', 'configmaps,events', '-A', '-o=yaml'));
+  t.notMatch(shown, /first \\*"secret|second-secret/u, 'no password is in a log, a command line or a readable file');
 });

@@ -1,7 +1,7 @@
 // A cluster in a system unit, in private mount and network namespaces. systemd-analyze and systemd-notify are real; systemctl is a
 // fake that runs the unit's command. test/virtual-machine/reboot.test.ts uses systemd itself.
-import { execFileSync, spawn } from 'node:child_process';
-import { chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
@@ -11,6 +11,7 @@ import { unitName, unitText } from '../../packages/naru/src/host/systemd/unit-fi
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { ensureSystemd } from '../../scripts/programs.ts';
 import { rerunUnshared } from '../containers/private-namespaces.ts';
+import { fakeSystemctl, UNIT_DIR } from './fake-systemctl.ts';
 
 if (process.getuid?.() !== 0) {
   t.plan(0, 'a system unit needs root');
@@ -31,7 +32,6 @@ rerunUnshared([
   'sh',
 ]);
 
-const UNIT_DIR = '/etc/systemd/system';
 const main = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');
 const dir = mkdtempSync(join(tmpdir(), 'naru-service-'));
 t.teardown(async () => await removeTree(dir));
@@ -43,31 +43,7 @@ const unitFile = join(UNIT_DIR, unitName(dataDir));
 const control = new ControlClient(dataDir);
 const read = (name: string): string => readFileSync(join(dir, name), 'utf8');
 
-const systemctl = `#!/bin/sh
-cd '${dir}'
-runs() { [ -e pid ] && [ -e "/proc/$(cat pid)" ]; }
-case "$1 $2" in
-  'show --property=Version') echo Version=252 ;;
-  'show --property=ActiveState') if runs; then echo active; else echo inactive; fi ;;
-  start*)
-    : > notifications
-    command=$(sed -n 's/%%/%/g; s/^ExecStart=//p' "${UNIT_DIR}/$2")
-    (cd /; NOTIFY_SOCKET='${dir}/notify' exec sh -c "exec $command") > journal 2>&1 < /dev/null &
-    echo $! > pid
-    until grep -q READY=1 notifications; do runs || { echo "Job for $2 failed" >&2; exit 1; }; sleep 0.1; done ;;
-  stop*) kill "$(cat pid)"; while runs; do sleep 0.1; done ;;
-esac
-`;
-mkdirSync(join(dir, 'bin'));
-writeFileSync(join(dir, 'bin', 'systemctl'), systemctl, { mode: 0o755 });
-const env = { ...process.env, PATH: `${join(dir, 'bin')}:${process.env['PATH']}` };
-
-// Perl is part of every Debian system, and has Unix datagram sockets.
-const receive = `socket(S, AF_UNIX, SOCK_DGRAM, 0); bind(S, sockaddr_un("notify")) or die;
-while (defined recv(S, $text, 4096, 0)) { open(F, ">>notifications"); print F "$text\\n"; close(F) }`;
-const receiver = spawn('perl', ['-MSocket', '-e', receive], { cwd: dir, stdio: 'ignore' });
-t.teardown(() => void receiver.kill());
-await eventually(() => existsSync(join(dir, 'notify')));
+const env = { ...process.env, PATH: `${await fakeSystemctl(t, dir)}:${process.env['PATH']}` };
 
 async function naru(...args: readonly string[]): Promise<string> {
   const argv = [main, ...args, `--data-dir=${dataDir}`];

@@ -115,6 +115,8 @@ interface Boot {
   readonly init: string;
   /** The path of an ext4 image. */
   readonly disk?: string;
+  /** One CPU, and a clock that advances 1 ns per instruction, so a cluster's timeouts hold however slow the emulation is. */
+  readonly countsInstructions?: boolean | undefined;
 }
 
 interface BootOutput {
@@ -136,7 +138,11 @@ async function follow(input: Readable): Promise<readonly string[]> {
 }
 
 /** Boots the machine once, and prints its output. */
-async function boot(machine: VirtualMachine, dir: string, { init, disk }: Boot): Promise<BootOutput> {
+async function boot(
+  machine: VirtualMachine,
+  dir: string,
+  { init, disk, countsInstructions }: Boot,
+): Promise<BootOutput> {
   const modules = join('/lib/modules', machine.release);
   const script = `mount -t proc proc /proc
 mount -t sysfs sys /sys
@@ -151,14 +157,8 @@ ${init}
 `;
   const initial = await makeInitramfs(dir, machine, { script, hasDisk: disk !== undefined });
   const options = {
-    ...(disk === undefined
-      ? { accel: 'tcg,thread=multi', smp: '2' }
-      : {
-          accel: 'tcg',
-          // The guest's clock advances 1 ns per instruction, so a cluster's timeouts hold however slow the emulation is.
-          icount: 'shift=0',
-          drive: `file=${disk.replaceAll(',', ',,')},format=raw,if=virtio,cache=unsafe`,
-        }),
+    ...(countsInstructions === true ? { accel: 'tcg', icount: 'shift=0' } : { accel: 'tcg,thread=multi', smp: '2' }),
+    ...(disk !== undefined && { drive: `file=${disk.replaceAll(',', ',,')},format=raw,if=virtio,cache=unsafe` }),
     cpu: 'Nehalem',
     m: String(MEMORY_MIB),
     nic: 'none',
@@ -259,13 +259,15 @@ interface TestRun {
   readonly prepare?: string;
   /** The program that is PID 1. Default: the shell. */
   readonly init?: 'systemd' | undefined;
+  readonly countsInstructions?: Boot['countsInstructions'];
 }
 
 /**
- * Runs test files in a machine with two CPUs, and adds a test for each. The guest's clock is the host's, so the files must
+ * Runs test files, and adds a test for each. By default the machine has two CPUs and the host's clock, so the files must
  * multiply their deadlines and those of their clusters by `SLOWNESS`.
  */
-export async function runTests({ tests, programs = [], args = [], prepare = '', init }: TestRun): Promise<void> {
+export async function runTests(run: TestRun): Promise<void> {
+  const { tests, programs = [], args = [], prepare = '', init, countsInstructions } = run;
   await withMachine(async (machine, dir) => {
     if (init === 'systemd') await ensureSystemd();
     await bundleTests(dir, [...tests, ...programs]);
@@ -273,7 +275,10 @@ export async function runTests({ tests, programs = [], args = [], prepare = '', 
       testCommand([process.execPath, '--enable-source-maps', join(dir, bundleName(each)), ...args]),
     );
     const script = [guestEnvironment(), prepare, ...commands, `${machine.busybox} poweroff -f`].join('\n');
-    const { results } = await boot(machine, dir, { init: init === 'systemd' ? underSystemd(script) : script });
+    const { results } = await boot(machine, dir, {
+      init: init === 'systemd' ? underSystemd(script) : script,
+      countsInstructions,
+    });
     for (const [i, name] of tests.entries()) await checkResult(name, results[i]);
   });
 }
@@ -303,7 +308,7 @@ export async function runAcrossReboot({ test, fillDisk }: RebootRun): Promise<st
     const run = async (phase: string, end: string): Promise<BootOutput> => {
       const command = testCommand([`${DISK}/node/bin/node`, join(dir, bundleName(test)), phase]);
       const script = [guestEnvironment(), command, `systemctl ${end}`].join('\n');
-      return await boot(machine, dir, { init: underSystemd(script), disk });
+      return await boot(machine, dir, { init: underSystemd(script), disk, countsInstructions: true });
     };
     const first = await run('before', 'reboot');
     if (await checkResult(`${test} before the reboot`, first.results[0]))
