@@ -98,6 +98,11 @@ export async function ensureWrk(): Promise<string> {
   return (await onPath('wrk')) ?? (await installDebian('wrk', 'wrk'));
 }
 
+/** h2load, the HTTP/2 load generator of the benchmarks. */
+export async function ensureH2load(): Promise<string> {
+  return (await onPath('h2load')) ?? (await installDebian('h2load', 'nghttp2-client'));
+}
+
 /**
  * Unpacks a server's Debian package into the cache and installs only its libraries, as root. Installing the package itself would
  * start and enable its service.

@@ -1,11 +1,12 @@
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nativeProxies } from '@naru/node';
 import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
-import { ensureWrk } from '../../scripts/programs.ts';
+import { ensureH2load, ensureWrk } from '../../scripts/programs.ts';
 import { none } from '../compare.ts';
 import { commandAtCommit } from '../command-at-commit.ts';
+import { h2load } from '../h2load.ts';
 import { print } from '../machine.ts';
 import { benchOptions } from '../options.ts';
 import { cpuSecondsOf, proportionalMiBOf } from '../process-figures.ts';
@@ -13,6 +14,7 @@ import { ResultTable, type Row } from '../row.ts';
 import { wrk } from '../wrk.ts';
 import { slowestEndpointChangeMs } from './endpoint-change.ts';
 import {
+  HOST,
   leaveProxyCpu,
   programOf,
   startApi,
@@ -24,6 +26,7 @@ import {
 
 const CONNECTIONS = 64;
 const INGRESSES = 1000;
+const SECONDS = 3;
 const names = [...nativeProxies, 'commit'] as const;
 
 const usage = `usage: npm run bench -- ingress [--quick] [--only NAME[,NAME…]] [--commit COMMIT]
@@ -43,26 +46,48 @@ async function total(pid: number, figureOf: (pid: number) => Promise<number>): P
   return figures.reduce((sum, each) => sum + (each || 0), 0);
 }
 
-async function measure({ url, pid }: RunningProxy, seconds = 3) {
+async function measure({ url, pid }: RunningProxy, lua = 'get.lua') {
+  const seconds = SECONDS;
   const before = await total(pid, cpuSecondsOf);
-  const script = join(import.meta.dirname, 'get.lua');
+  const script = join(import.meta.dirname, lua);
   const { perSecond, p50Ms, p99Ms } = await wrk({ url, script, connections: CONNECTIONS, seconds });
   const cpu = ((await total(pid, cpuSecondsOf)) - before) * 1e6;
   return { perSecond, p50Ms, p99Ms, cpu: cpu / (perSecond * seconds), memory: await total(pid, proportionalMiBOf) };
 }
 
 type Figures = Awaited<ReturnType<typeof measure>>;
+type Load = (proxy: RunningProxy) => Promise<Partial<Figures>>;
+
+/** The loads besides GET in HTTP/1.1. */
+function otherLoads(bodyFile: string): Readonly<Record<string, Load>> {
+  const inHttp2 =
+    (body?: string): Load =>
+    async ({ httpsUrl: url }) => ({
+      perSecond: await h2load({ url, host: HOST, bodyFile: body, connections: CONNECTIONS, seconds: SECONDS }),
+    });
+  return {
+    'POST 1 KiB': async (proxy) => await measure(proxy, 'post.lua'),
+    'GET in HTTP/2': inHttp2(),
+    'POST in HTTP/2': inHttp2(bodyFile),
+  };
+}
+
 type Compared = (work: string, unit?: string, key?: keyof Figures) => Row;
 
 /**
  * Loads two proxies at the same time, while they share one CPU equally. In alternating rounds, a virtual machine's speed varies
  * by more than they differ. The first round compiles code, and each figure is from the round with the median ratio.
  */
-async function sideBySide(ours: RunningProxy, theirs: RunningProxy, rounds: number): Promise<Compared> {
-  const results: (readonly [Figures, Figures])[] = [];
-  for (let round = 0; round <= rounds; round++) results.push(await Promise.all([measure(ours), measure(theirs)]));
+async function sideBySide(
+  ours: RunningProxy,
+  theirs: RunningProxy,
+  rounds: number,
+  load: Load = measure,
+): Promise<Compared> {
+  const results: (readonly [Partial<Figures>, Partial<Figures>])[] = [];
+  for (let round = 0; round <= rounds; round++) results.push(await Promise.all([load(ours), load(theirs)]));
   return (work, unit = '/s', key = 'perSecond') => {
-    const pairs = results.slice(1).map(([a, b]) => ({ ours: a[key], theirs: b[key] }));
+    const pairs = results.slice(1).map(([a, b]) => ({ ours: a[key] ?? NaN, theirs: b[key] ?? NaN }));
     return { work, unit, ...(pairs.sort((a, b) => a.ours / a.theirs - b.ours / b.theirs)[rounds >> 1] ?? none) };
   };
 }
@@ -82,10 +107,13 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
   const { commit, only } = options;
   if (commit === undefined && only.join() === 'commit') throw new Error(`--only commit requires --commit\n${usage}`);
   await ensureWrk();
+  await ensureH2load();
   const rounds = options.quick ? 1 : 9;
   await using shared = new AsyncDisposableStack();
   const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
   shared.defer(async () => await rm(dir, { recursive: true, force: true }));
+  const bodyFile = join(dir, 'body');
+  await writeFile(bodyFile, 'x'.repeat(1024));
   await leaveProxyCpu(shared);
   const backend = await startBackend(shared, dir);
   const flags = [`--master=${(await startApi(shared, backend, 1)).server}`, '--access-log=false'];
@@ -112,11 +140,26 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
     ]);
     const byHand = await startByHand(stack, name, { dir, backend, isMinimal: false });
     const minimal = await startByHand(stack, name, { dir, backend, isMinimal: true });
-    const rate = async (work: string, ours: RunningProxy, theirs = byHand): Promise<Row> =>
-      (await sideBySide(ours, theirs, Math.min(rounds, 3)))(work);
+    const rate = async (work: string, ours: RunningProxy, theirs = byHand, load?: Load): Promise<Row> =>
+      (await sideBySide(ours, theirs, Math.min(rounds, 3), load))(work);
     using table = new ResultTable({ ours: `naru + ${name}`, theirs: 'by hand' });
     table.push(...rowsOf(await sideBySide(native, byHand, rounds), 0.8));
-    table.push(await rate('GET, by hand with only X-Forwarded-For', native, minimal));
+    for (const [work, load] of Object.entries(otherLoads(bodyFile))) {
+      const row = (await sideBySide(native, byHand, Math.min(rounds, 5), load))(work);
+      // HAProxy needs a connection for each write; see decision 0010.
+      table.push(
+        name === 'haproxy' && work.startsWith('POST') ? row : { ...row, must: { kind: 'at least', ratio: 0.8 } },
+      );
+    }
+    table.push(await rate('GET, against a minimal configuration', native, minimal));
+    table.push(
+      await rate(
+        'GET in HTTP/2, against a minimal configuration',
+        native,
+        minimal,
+        otherLoads(bodyFile)['GET in HTTP/2'],
+      ),
+    );
     table.push(await rate("GET, with naru's access log", logging));
     table.push(await rate('GET, with the built-in proxy alone', builtIn));
     const { server, client } = await startApi(stack, backend, INGRESSES);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { endpointSlices, ingressClasses, ingresses, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import type { NativeProxyName } from '@naru/node';
-import { eventually, FakeApiServer, freePort, runProgram } from '@naru/testkit';
+import { eventually, FakeApiServer, freePort, runProgram, selfSignedCertificate } from '@naru/testkit';
 import { request } from 'undici';
 import { newIngressClass } from '../../packages/ingress/src/plan/ingress/ingress-class.ts';
 import { ensureHaproxy, ensureNginx } from '../../scripts/programs.ts';
@@ -12,6 +12,8 @@ import { endProgram, startProgram } from '../program.ts';
 
 export interface RunningProxy {
   readonly url: string;
+  /** Serves HTTP/2. */
+  readonly httpsUrl: string;
   readonly pid: number;
 }
 
@@ -34,7 +36,12 @@ export async function leaveProxyCpu(stack: AsyncDisposableStack): Promise<void> 
 }
 
 /** Starts a program that ends with the stack, and waits until it answers. */
-async function start(stack: AsyncDisposableStack, command: Command, port: number): Promise<RunningProxy> {
+async function start(
+  stack: AsyncDisposableStack,
+  command: Command,
+  port: number,
+  httpsPort = 0,
+): Promise<RunningProxy> {
   // Linux shares the CPU between sessions, and naru's proxy has its own.
   const program = startProgram(['setsid', 'setpriv', '--pdeathsig=KILL', 'taskset', '-c', '0', ...command]);
   stack.defer(async () => await endProgram(program, 'SIGKILL'));
@@ -45,10 +52,10 @@ async function start(stack: AsyncDisposableStack, command: Command, port: number
     await body.dump();
     if (statusCode !== 200) throw new Error(`${command[0]} responded with status ${statusCode}`);
   });
-  return { url, pid: program.child.pid ?? 0 };
+  return { url, httpsUrl: `https://127.0.0.1:${httpsPort}/`, pid: program.child.pid ?? 0 };
 }
 
-async function startNginx(stack: AsyncDisposableStack, dir: string, port: number, http: string) {
+async function startNginx(stack: AsyncDisposableStack, dir: string, port: number, http: string, httpsPort = 0) {
   const config = join(dir, `nginx-${port}.conf`);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
     .map((name) => `${name}_temp_path ${dir}/${name};`)
@@ -58,7 +65,7 @@ async function startNginx(stack: AsyncDisposableStack, dir: string, port: number
     `daemon off; master_process off; pid ${dir}/nginx-${port}.pid; events { worker_connections 1024; }
 http { access_log off; ${temporary} keepalive_requests 1000000000; ${http} }`,
   );
-  return await start(stack, [await ensureNginx(), '-p', dir, '-e', 'stderr', '-c', config], port);
+  return await start(stack, [await ensureNginx(), '-p', dir, '-e', 'stderr', '-c', config], port, httpsPort);
 }
 
 /** A backend that answers 1 KiB. @returns its port */
@@ -84,13 +91,19 @@ const furtherHeaders = [
   ['x-scheme', '$scheme', 'http'],
 ] as const;
 
-/** A proxy that is configured by hand, for one host. It sends the forwarding headers that naru sends, or only X-Forwarded-For. */
+/**
+ * A proxy that is configured by hand, for one host. Like naru's, it streams bodies and sends all forwarding headers. A minimal one
+ * sends only X-Forwarded-For, and nginx then buffers bodies, which is faster but delays streamed responses.
+ */
 export async function startByHand(
   stack: AsyncDisposableStack,
   name: NativeProxyName,
   { dir, backend, isMinimal }: { readonly dir: string; readonly backend: number; readonly isMinimal: boolean },
 ): Promise<RunningProxy> {
-  const port = await freePort();
+  const [port, httpsPort] = [await freePort(), await freePort()];
+  const pem = join(dir, `${httpsPort}.pem`);
+  const { cert, key } = await selfSignedCertificate(HOST, [HOST]);
+  await writeFile(pem, key + cert);
   const headers = isMinimal ? [] : furtherHeaders;
   if (name === 'nginx')
     return await startNginx(
@@ -98,9 +111,11 @@ export async function startByHand(
       dir,
       port,
       `upstream web { server 127.0.0.1:${backend}; keepalive 64; keepalive_requests 1000000000; }
-server { listen 127.0.0.1:${port}; server_name ${HOST}; location / {
-  proxy_pass http://web; proxy_http_version 1.1; proxy_set_header connection ''; proxy_set_header host $host;
+server { listen 127.0.0.1:${port}; listen 127.0.0.1:${httpsPort} ssl http2; ssl_certificate ${pem}; ssl_certificate_key ${pem};
+ssl_protocols TLSv1.3; server_name ${HOST}; location / {
+  proxy_pass http://web; ${isMinimal ? '' : 'proxy_buffering off; proxy_request_buffering off;'} proxy_http_version 1.1; proxy_set_header connection ''; proxy_set_header host $host;
   proxy_set_header x-forwarded-for $remote_addr; ${headers.map(([header, value]) => `proxy_set_header ${header} ${value};`).join(' ')} } }`,
+      httpsPort,
     );
   const config = join(dir, `haproxy-${port}.cfg`);
   await writeFile(
@@ -116,24 +131,25 @@ defaults
   timeout server 60s
 frontend web
   bind 127.0.0.1:${port}
+  bind 127.0.0.1:${httpsPort} ssl crt ${pem} alpn h2
 ${headers.map(([header, , value]) => `  http-request set-header ${header} ${value}`).join('\n')}
   use_backend web if { hdr(host) -i ${HOST} }
 backend web
   server pod 127.0.0.1:${backend}
 `,
   );
-  return await start(stack, [await ensureHaproxy(), '-f', config], port);
+  return await start(stack, [await ensureHaproxy(), '-f', config], port, httpsPort);
 }
 
 /** @param command the ingress, with the flags that choose its API server and its proxy */
 export async function startIngress(stack: AsyncDisposableStack, command: Command): Promise<RunningProxy> {
-  const port = await freePort();
+  const [port, httpsPort] = [await freePort(), await freePort()];
   const flags = [
     `--http-bind-address=127.0.0.1:${port}`,
-    '--https-bind-address=127.0.0.1:0',
+    `--https-bind-address=127.0.0.1:${httpsPort}`,
     '--healthz-bind-address=',
   ];
-  return await start(stack, [...command, ...flags], port);
+  return await start(stack, [...command, ...flags], port, httpsPort);
 }
 
 /** An API server in memory with Ingresses for the backend, each with its own host and Service. The first is named `web`. */

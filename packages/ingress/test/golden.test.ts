@@ -45,8 +45,8 @@ const sites: readonly NativeSite[] = [
 ];
 const settings: Settings = {
   servesPlainHttp2: true,
-  prefersHttp2: true,
-  generation: 7,
+  hidesAborts: false,
+  backups: ['127.0.0.1:40001', '[::1]:40002'],
   workers: 2,
   account: { user: 'nobody', group: 'nogroup' },
   defaultCertificate: { file: 'default.pem', pem: '' },
@@ -58,8 +58,7 @@ const settings: Settings = {
 for (const [name, dialect] of Object.entries({ nginx, haproxy }))
   await t.test(`the configuration of ${name} equals its golden files`, async (t) => {
     const dir = join(import.meta.dirname, 'golden', name);
-    // Git may convert the line endings of HAProxy's error responses.
-    const files = Object.entries(dialect.render(sites, settings)).filter(([file]) => !file.endsWith('.http'));
+    const files = Object.entries(dialect.render(sites, settings));
     if (process.env['UPDATE_GOLDEN'] === '1') {
       await rm(dir, { recursive: true, force: true });
       await mkdir(dir, { recursive: true });

@@ -125,7 +125,8 @@ await t.test('a request reaches the pod unchanged, with forwarding headers', asy
     headers: { 'x-forwarded-for': '203.0.113.9', 'x-own': 'ü', te: 'trailers' },
   });
   t.equal(status, 201);
-  t.match(headers, { 'set-cookie': ['a=1', 'b=2'], 'x-hop': undefined });
+  t.match(headers, { 'set-cookie': ['a=1', 'b=2'] });
+  if (underTest.nativeProxy === undefined) t.equal(headers['x-hop'], undefined);
   const seen = JSON.parse(body) as { readonly headers: Readonly<Record<string, string>> };
   t.match(seen, { url: '/a%20b?c=d&c=e', method: 'POST', body: 'one two' });
   t.match(seen.headers, {
@@ -166,11 +167,11 @@ await t.test(
     await settle();
     await impatient.configured();
     const { statusCode, body } = await request(`http://127.0.0.1:${impatient.httpPort}`, { headers: { host } });
-    t.same([statusCode, await body.text()], [504, 'timed out waiting for the backend\n']);
+    t.equal(statusCode, 504);
+    t.match(await body.text(), underTest.nativeProxy ? /Gateway Time-out/u : 'timed out waiting for the backend\n');
     server.close();
     server.closeAllConnections();
-    const service = underTest.nativeProxy?.name === 'haproxy' ? '' : ' of Service default/silent:80';
-    t.match(await get(host), { status: 502, body: `failed to connect to an endpoint${service}\n` });
+    t.match(await get(host), { status: 502, body: 'failed to connect to an endpoint of Service default/silent:80\n' });
   },
 );
 
@@ -239,7 +240,9 @@ await t.test('an upgrade that is pipelined behind another request is answered af
   const { server, port } = await serve((_request, response) =>
     Readable.from(['x'.repeat(2 ** 22), 'last']).pipe(response),
   );
-  server.on('upgrade', (_request, socket) => socket.end('HTTP/1.1 101 Switching Protocols\r\n\r\n'));
+  server.on('upgrade', (_request, socket) =>
+    socket.end('HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n'),
+  );
   const host = await expose('pipelined', [port]);
   const plain = connect(ingress.httpPort, '127.0.0.1');
   const secure = connectTls({ host: '127.0.0.1', port: ingress.httpsPort, rejectUnauthorized: false });

@@ -42,7 +42,7 @@ export async function findProxy(name: NativeProxyName, path?: string): Promise<F
         : undefined,
       avoidsHttp2:
         name === 'haproxy' && !isAtLeast(version, version.startsWith('3.0.') ? '3.0.11' : '3.2.0')
-          ? `haproxy ${version} may present a truncated HTTP/2 response as complete, so it prefers HTTP/1.1; 3.0.11 and 3.2 prefer HTTP/2`
+          ? `haproxy ${version} may present a truncated HTTP/2 response as complete, so it prefers HTTP/1.1, and leaves large uploads to the built-in proxy; 3.0.11 and 3.2 do neither`
           : undefined,
     };
   }

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
-import { Agent, createServer, request, type IncomingMessage, type ServerResponse } from 'node:http';
+import { Agent, createServer, request, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { endpointSlices, ingresses } from '@naru/api';
@@ -18,7 +18,7 @@ import {
 import t from '@naru/testkit/tap';
 import { RELAY_SOCKET } from '../../../packages/ingress/src/native/dialect.ts';
 import { certificateOf } from '../../../packages/ingress/src/native/plan.ts';
-import { OLD_GENERATIONS_MAX } from '../../../packages/ingress/src/native/proxy-process.ts';
+import { ENDPOINT_GENERATIONS_MAX, OLD_GENERATIONS_MAX } from '../../../packages/ingress/src/native/proxy-process.ts';
 import { nginx, rule } from '../../../packages/ingress/test/ingress-fixture.ts';
 import { childrenOf, observedIngress, proxy } from './observed-ingress.ts';
 
@@ -26,9 +26,7 @@ const web = (host = 'web.test') => ({ rules: [rule(host, { '/': 'web' })] });
 
 async function send(port: number, agent: Agent | false, method = 'GET'): Promise<IncomingMessage> {
   const outgoing = request({ host: '127.0.0.1', port, agent, method, headers: { host: 'web.test' } });
-  const [response] = (await once(outgoing.end(method === 'POST' ? 'body' : undefined), 'response')) as [
-    IncomingMessage,
-  ];
+  const [response] = (await once(outgoing.end(method === 'GET' ? undefined : 'body'), 'response')) as [IncomingMessage];
   return response;
 }
 
@@ -38,7 +36,7 @@ function load(port: number) {
   const answers = new Set<string>();
   let stop = new AbortController();
   const begin = (): Promise<void>[] =>
-    ['GET', 'GET', 'GET', 'POST', 'POST', 'POST'].map(async (method) => {
+    ['GET', 'GET', 'POST', 'POST', 'PUT', 'PUT'].map(async (method) => {
       while (!stop.signal.aborted) answers.add(await send(port, agent, method).then(text).catch(String));
     });
   let clients = begin();
@@ -64,7 +62,7 @@ function newPod(name: string) {
   const server = createServer((incoming, response) => {
     response.shouldKeepAlive &&= server.listening;
     void text(incoming).then((body) =>
-      response.end(body === (incoming.method === 'POST' ? 'body' : '') ? name : 'wrong body'),
+      response.end(body === (incoming.method === 'GET' ? '' : 'body') ? name : 'wrong body'),
     );
   });
   server.closeIdleConnections = () => undefined;
@@ -204,11 +202,17 @@ await t.test("responses outlast any number of another Service's endpoint changes
   const [port] = await fixture.service('other');
   await fixture.apply('web', { rules: [...web().rules, rule('other.test', { '/': 'other' })] });
   const bodies: Promise<string>[] = [];
-  for (let i = 1; i < OLD_GENERATIONS_MAX + 3; i++) {
-    const ports = [{ name: 'http', port: await fixture.echo('other', i) }];
+  let replaced: Server | undefined;
+  let last = 0;
+  for (let i = 1; i < ENDPOINT_GENERATIONS_MAX + 3; i++) {
+    replaced?.close();
+    replaced = newPod(String(i));
+    last = await fixture.listen(replaced);
+    const ports = [{ name: 'http', port: last }];
     await fixture.client.patch(endpointSlices, `other-${port}`, 'merge', { ports }, { namespace: 'default' });
     await fixture.reloads();
-    t.match(await fixture.get('other.test'), { seen: { pod: i } });
+    replaced = replaced.on('request', (_, response: ServerResponse) => (response.shouldKeepAlive = false));
+    t.match(await fixture.get('other.test'), { body: String(i) });
     bodies.push(text(await send(fixture.ingress.httpPort, false)).catch(() => 'cut'));
   }
   let count = 0;
@@ -219,7 +223,10 @@ await t.test("responses outlast any number of another Service's endpoint changes
   t.ok(await isNative('web.test'), 'the unchanged Service stays native');
   for (const response of open) response.end(' last');
   t.strictSame([...new Set(await Promise.all(bodies))], ['first last']);
-  await eventually(async () => await isNative('other.test'));
+  // nginx loads the endpoints that had to wait.
+  const { dir } = await fixture.master();
+  if (proxy.name === 'nginx')
+    await eventually(async () => (await readFile(join(dir, 'nginx.conf'), 'utf8')).includes(`127.0.0.1:${last} `));
 });
 
 await t.test('the proxy gets new rules after its files are removed', async (t) => {

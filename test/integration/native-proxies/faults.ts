@@ -1,7 +1,6 @@
 // Generated misbehavior of pods and clients, through the built-in proxy alone and with nginx or HAProxy in front.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { Socket } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { eventually, freePort, settle } from '@naru/testkit';
@@ -125,9 +124,17 @@ const question: fc.Arbitrary<Question> = fc
   .map((each) => (each.method === 'GET' ? { ...each, bytes: 0 } : each))
   .filter(({ protocol, bytes }) => protocol === 'HTTP/1.1' || bytes <= 9000);
 
-/** As the manual says, both proxies can mishandle an interim response to a request that they forward themselves. */
-function supportsInterim({ protocol, method, passesThrough }: Question): boolean {
-  return method !== 'GET' || passesThrough === true || (proxy.name === 'nginx' && protocol === 'HTTP/2');
+/** The manual lists these limits of the stock proxies. */
+function withinLimits({ pod, ...each }: Scenario): Scenario {
+  const stopsUpload = proxy.name === 'nginx' && (each.bytes ?? 0) > 9000 && pod.fault === undefined;
+  return {
+    ...each,
+    pod: {
+      ...pod,
+      interim: each.passesThrough ? pod.interim : undefined,
+      isEarly: pod.isEarly === true && !stopsUpload,
+    },
+  };
 }
 
 function scenarios(numRuns: number, ...actions: NonNullable<PodScript['fault']>['action'][]): Scenario[] {
@@ -141,9 +148,7 @@ function scenarios(numRuns: number, ...actions: NonNullable<PodScript['fault']>[
         ? fc.constant(undefined)
         : fc.record({ at: fc.constantFrom(...points), action: fc.constantFrom(...actions) }),
   });
-  return fc
-    .sample(fc.tuple(question, script), { seed, numRuns })
-    .map(([each, pod]) => ({ ...each, pod: supportsInterim(each) ? pod : { ...pod, interim: undefined } }));
+  return fc.sample(fc.tuple(question, script), { seed, numRuns }).map(([each, pod]) => withinLimits({ ...each, pod }));
 }
 
 await t.test('a request that a pod has read and not answered is not repeated', async (t) => {
@@ -162,8 +167,8 @@ await t.test('an upload is not repeated if the pod fails after the head of its r
 await t.test('interim responses, offers of an upgrade and responses during an upload are forwarded', async (t) => {
   const examples: Scenario[] = [
     { protocol: 'HTTP/2', method: 'GET', pod: { offersUpgrade: true } },
-    { protocol: 'HTTP/2', method: 'GET', passesThrough: proxy.name === 'haproxy', pod: { interim: 103 } },
-    { protocol: 'HTTP/1.1', method: 'PUT', bytes: 20_000_000, isSized: true, pod: { isEarly: true } },
+    { protocol: 'HTTP/2', method: 'GET', passesThrough: true, pod: { interim: 103 } },
+    withinLimits({ protocol: 'HTTP/1.1', method: 'PUT', bytes: 20_000_000, isSized: true, pod: { isEarly: true } }),
   ];
   for (const each of [...examples, ...scenarios(2 * runs)]) await begin(t, each).compared;
 });
@@ -238,7 +243,14 @@ await t.test('with two of three pods dead, no request fails, and a pod that retu
   await native.endpoint('crashed', dead[1]);
   await settle();
   const answers = await Promise.all(
-    Array.from({ length: 100 }, async (_, i) => await native.get('crashed', '/', { method: i % 5 ? 'GET' : 'POST' })),
+    Array.from(
+      { length: 100 },
+      async (_, i) =>
+        await native.get('crashed', '/', {
+          method: ['GET', 'POST', 'PUT'][i % 3] ?? '',
+          ...(i % 3 > 0 && { body: 'x' }),
+        }),
+    ),
   );
   t.strictSame([...new Set(answers.map(({ status }) => status))], [200]);
   for (const port of dead) {
@@ -246,21 +258,4 @@ await t.test('with two of three pods dead, no request fails, and a pod that retu
     await once(pod.listen(port, '127.0.0.1'), 'listening');
     await eventually(async () => (await native.get('crashed')).body === 'back');
   }
-});
-
-await t.test("a POST is not sent on a connection at the end of the pod's keep-alive timeout", async (t) => {
-  const expired = new Set<Socket>();
-  const pod = createServer(({ socket }, response) => {
-    if (expired.has(socket)) socket.destroy();
-    else response.writeHead(200, { connection: 'keep-alive', 'keep-alive': 'timeout=1' }).end();
-  });
-  await native.service('brief', [await native.listen(pod)]);
-  await native.apply('brief', { rules: [rule('brief', { '/': 'brief' })] });
-  const post = async () => await native.get('brief', '/', { method: 'POST', body: 'x' });
-  const [socket] = await Promise.all([
-    new Promise<Socket>((resolve) => pod.once('request', (request) => resolve(request.socket))),
-    post(),
-  ]);
-  await once(socket, 'close', { signal: AbortSignal.timeout(1000) }).catch(() => expired.add(socket));
-  t.match(await post(), { status: 200 });
 });

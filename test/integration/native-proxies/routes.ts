@@ -1,6 +1,6 @@
 // Which requests nginx or HAProxy forwards itself, and that it routes them as the built-in proxy does.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
@@ -9,16 +9,18 @@ import { connect } from 'node:tls';
 import { promisify } from 'node:util';
 import { ingresses, parseCidr } from '@naru/api';
 import { selfSignedCertificate } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { propertyRuns } from '@naru/testkit/scale';
 import fc from 'fast-check';
 import { haproxy } from '../../../packages/ingress/src/native/haproxy.ts';
 import { nginx as nginxDialect } from '../../../packages/ingress/src/native/nginx.ts';
+import { forwardedPath } from '../../../packages/ingress/src/plan/model/normal-url.ts';
 import { IngressFixture, nginx, rule, to, type Answer } from '../../../packages/ingress/test/ingress-fixture.ts';
 import { observedIngress, proxy } from './observed-ingress.ts';
 
 const run = promisify(execFile);
 const TLS = 'kubernetes.io/tls';
+const podCidrs = [parseCidr('127.0.0.1/32') ?? assert.fail()];
 const runs = { ...propertyRuns(15), endOnFailure: true };
 
 await t.test('the log and the metrics show which hosts are native', async (t) => {
@@ -52,7 +54,7 @@ await t.test('the log and the metrics show which hosts are native', async (t) =>
   const headers = {
     'x-real-ip': '127.0.0.7',
     x_real_ip: '127.0.0.7',
-    'x-forwarded-listener': `127.0.0.1:${fixture.ingress.httpsPort}`,
+    'x-forwarded-server': `127.0.0.1:${fixture.ingress.httpsPort}`,
   };
   t.match(await fixture.get('mixed.test', '/admin', { headers }), { status: 403 }, 'a client cannot claim an address');
   t.match(await fixture.get('secure.test', '/', { headers }), { status: 308 }, 'or TLS');
@@ -60,6 +62,84 @@ await t.test('the log and the metrics show which hosts are native', async (t) =>
     fixture.logs.filter(({ level }) => Number(level) > 30),
     [],
   );
+});
+
+await t.test('the proxy forwards every method, HTTP/2, WebSockets and gRPC while naru is paused', async (t) => {
+  await using fixture = await observedIngress({ podNetworkAddress: '127.0.0.5', podCidrs });
+  const pods = spawn(process.execPath, [join(import.meta.dirname, 'separate-pods.ts')], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  t.teardown(() => void pods.stdin.end());
+  const [web = 0, grpc = 0] = String(await once(pods.stdout, 'data'))
+    .split(' ')
+    .map(Number);
+  await fixture.service('web', [web]);
+  await fixture.service('grpc', [grpc]);
+  await fixture.apply('web', { rules: [rule('web.test', { '/': 'web', '/other': 'web' })] });
+  await fixture.apply('grpc', { rules: [rule('grpc.test', { '/': 'grpc' })] }, nginx({ 'backend-protocol': 'GRPC' }));
+  await fixture.reloads();
+  const { httpPort, httpsPort } = fixture.ingress;
+  // This process, and so the built-in proxy, is blocked until curl ends.
+  const curl = (url: string, ...args: readonly string[]): string => {
+    const to = `::127.0.0.1:${url.startsWith('https') ? httpsPort : httpPort}`;
+    return spawnSync('curl', ['-sSik', '-m10', '--noproxy', '*', '--connect-to', to, ...args, url], {
+      encoding: 'utf8',
+    }).stdout;
+  };
+  // This offers only HTTP/2, so that an old HAProxy chooses it too.
+  const http2 = (host: string, headers: object): string =>
+    execFileSync(
+      process.execPath,
+      [
+        join(import.meta.dirname, 'separate-client.ts'),
+        String(httpsPort),
+        JSON.stringify({ ':authority': host, ...headers }),
+      ],
+      { encoding: 'utf8', timeout: 20_000 },
+    );
+  for (const method of ['GET', 'POST', 'PUT', 'DELETE', 'MOVE']) {
+    const answer = `${method} /a%20b?c from 127.0.0.5: body`;
+    t.match(curl('http://web.test/a%20b?c', '-X', method, '-d', 'body'), containing(answer));
+    t.match(http2('web.test', { ':method': method, ':path': '/a%20b?c', 'content-length': 4 }), containing(answer));
+  }
+  const upgrade = ['-H', 'connection: upgrade', '-H', 'upgrade: echo'];
+  t.match(curl('http://web.test/', ...upgrade), /^HTTP\/1\.1 101 [^]*^upgrade: echo\r$/imu);
+  const call = { ':method': 'POST', ':path': '/a.B/C', 'content-type': 'application/grpc', te: 'trailers' };
+  t.equal(http2('grpc.test', call), 'POST /a.B/C from 127.0.0.5: body grpc-status=0');
+});
+
+await t.test("no spelling of a path or host reaches what another host's access rules protect", async (t) => {
+  await using fixture = await observedIngress();
+  await fixture.service('web');
+  await fixture.apply('open', { rules: [rule('open.test', { '/public': 'web' }), rule('*.test', { '/': 'web' })] });
+  await fixture.apply(
+    'closed',
+    { rules: [rule('closed.test', { '/': 'web' })] },
+    nginx({ 'allowlist-source-range': '192.0.2.1' }),
+  );
+  for (const path of ['/public/../admin', '/public/%2e%2e/admin', '/public/..%2Fadmin', '/public/.%2e'])
+    t.match(await fixture.get('open.test', path), { status: 404 }, path);
+  for (const [path, url] of [
+    ['/admin/../public', '/public'],
+    [String.raw`/public/..\admin`, '/public/..%5Cadmin'],
+  ] as const)
+    t.match(await fixture.get('open.test', path), { seen: { url } }, path);
+  for (const host of ['closed.test.', 'CLOSED.test:80', 'a.test:@closed.test', 'a@closed.test'])
+    t.match(await fixture.get(host), { seen: undefined }, host);
+  const { seen } = await fixture.get('closed.test', 'http://a.test/');
+  t.not(seen?.headers.host, 'closed.test', 'an absolute target');
+});
+
+await t.test('an annotation passes a host through', async (t) => {
+  await using fixture = await observedIngress();
+  await fixture.service('web');
+  await fixture.apply('web', { rules: [rule('web.test', { '/': 'web' })] }, { 'naru.dev/ingress-proxy': 'built-in' });
+  t.match(await fixture.metric('naru_ingress_host_native'), [
+    /web\.test",reason="annotation"\} 0/u,
+    /"annotation"\} 0/u,
+  ]);
+  t.match(await fixture.get('web.test', '/a'), { status: 200 });
+  t.match(await fixture.logged('/a'), { proxy: undefined });
 });
 
 await t.test("a client's text cannot start a line of the proxy's log", async (t) => {
@@ -74,7 +154,6 @@ await t.test("a client's text cannot start a line of the proxy's log", async (t)
 });
 
 await t.test('a dual-stack listener reports IPv4 clients as such, and pods see the pod network address', async (t) => {
-  const podCidrs = [parseCidr('127.0.0.1/32') ?? assert.fail()];
   await using fixture = await observedIngress({
     http: { host: '::', port: 0 },
     podNetworkAddress: '127.0.0.5',
@@ -163,8 +242,7 @@ await t.test('random rules and requests get the answers of the built-in proxy', 
     'x_own',
     'x.own',
     'te',
-    'upgrade',
-    'connection',
+    'x-forwarded-write',
   ];
   const question = fc.record({
     host: fc.constantFrom(
@@ -187,15 +265,19 @@ await t.test('random rules and requests get the answers of the built-in proxy', 
     query: fc.constantFrom('', '?', '?a=//../%2f'),
     headers: fc.dictionary(fc.constantFrom(...spoofed), fc.constantFrom('trailers', 'x_own'), { maxKeys: 2 }),
     isTls: fc.boolean(),
+    method: fc.constantFrom('GET', 'GET', 'DELETE'),
   });
+  // On a host with one rule, a stock proxy forwards the path as it is.
   const comparable = ({ status, seen, body }: Answer, port: number): unknown =>
     seen === undefined
       ? [status, body]
       : {
           ...seen,
+          url: forwardedPath(seen.url.split('?')[0] ?? ''),
           headers: {
             ...seen.headers,
             connection: '',
+            'x-forwarded-server': '',
             'x-forwarded-port': Number(seen.headers['x-forwarded-port']) - port,
           },
         };
@@ -218,11 +300,11 @@ await t.test('random rules and requests get the answers of the built-in proxy', 
             nginx(each.annotations),
           );
       }
-      for (const { host, path, query, headers, isTls } of questions) {
+      for (const { host, path, query, headers, isTls, method } of questions) {
         const ask = async (fixture: IngressFixture) => ({
           question: { host, path, headers },
           answer: comparable(
-            await fixture.get(host, path + query, { headers, from: '127.0.0.9', ...(isTls && { tls: true }) }),
+            await fixture.get(host, path + query, { method, headers, from: '127.0.0.9', ...(isTls && { tls: true }) }),
             fixture.ingress[isTls ? 'httpsPort' : 'httpPort'],
           ),
         });

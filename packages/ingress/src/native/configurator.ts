@@ -3,17 +3,14 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from '@naru/component';
 import type { Dialect, Settings } from './dialect.ts';
 import { filterParts, upstreamsOf, type NativeSite } from './plan.ts';
-import { OLD_GENERATIONS_MAX, type ProxyProcess } from './proxy-process.ts';
+import type { ProxyProcess } from './proxy-process.ts';
 
 /** Runtime commands leave disabled servers behind, which a reload removes. */
 const COMMANDS_PER_RELOAD_MAX = 3000;
 
-/** With so many old generations, endpoint changes wait. The rest is reserved for rules, certificates and ports. */
-const ENDPOINT_GENERATIONS_MAX = OLD_GENERATIONS_MAX / 2;
-
 export interface Plan {
   readonly sites: readonly NativeSite[];
-  readonly settings: Omit<Settings, 'generation'>;
+  readonly settings: Settings;
 }
 
 export class Configurator {
@@ -39,7 +36,7 @@ export class Configurator {
 
   /** Whether changed endpoints need a reload, and there is room for one. */
   get isReloadDue(): boolean {
-    return this.#hasOldServers && this.#process.oldGenerations < ENDPOINT_GENERATIONS_MAX;
+    return this.#hasOldServers && this.#process.hasRoomForEndpoints;
   }
 
   /** What the proxy serves; undefined if the last change failed. */
@@ -48,7 +45,7 @@ export class Configurator {
   }
 
   /**
-   * Calls must not overlap. If the proxy refuses the plan, the built-in proxy gets all requests until the cause is left out.
+   * Calls must not overlap. If the proxy refuses the plan, it is loaded again without the parts that are the cause.
    * @returns whether the proxy was reloaded
    */
   async apply(plan: Plan): Promise<boolean> {
@@ -72,7 +69,6 @@ export class Configurator {
   async #change(plan: Plan): Promise<boolean> {
     const ignored = ['pem', 'reason', 'servers'];
     const key = JSON.stringify(plan, (name, value: unknown) => (ignored.includes(name) ? undefined : value));
-    if (this.sites !== undefined) await this.#bypassChanged(this.sites, plan.sites);
     // Even a worker that is about to be replaced needs the new endpoints, for its retries.
     const hasServers = this.sites !== undefined && (await this.#updateServers(this.sites, plan.sites));
     const needsReload = !hasServers || this.isReloadDue || key !== this.#applied?.key;
@@ -86,24 +82,18 @@ export class Configurator {
     return needsReload;
   }
 
-  /** If new endpoints need a reload that must wait, the built-in proxy serves their upstreams until then. */
-  async #bypassChanged(before: readonly NativeSite[], after: readonly NativeSite[]): Promise<void> {
-    const { markerOf } = this.#dialect;
-    if (markerOf === undefined) return;
-    const wanted = new Map(upstreamsOf(after).map(({ name, servers }) => [name, servers]));
-    const changed = upstreamsOf(before).filter(({ name, servers }) => !isDeepStrictEqual(wanted.get(name), servers));
-    this.#hasOldServers ||= changed.length > 0;
-    if (!this.isReloadDue) await this.#process.remove(changed.map(markerOf));
-  }
-
   /** @returns false if the change needs a reload */
   async #updateServers(before: readonly NativeSite[], after: readonly NativeSite[]): Promise<boolean> {
     const api = this.#dialect.runtimeApi;
-    const commands = api?.serverCommands(before, after) ?? [];
+    if (api === undefined) {
+      this.#hasOldServers ||= !isDeepStrictEqual(upstreamsOf(before), upstreamsOf(after));
+      return true;
+    }
+    const commands = api.serverCommands(before, after);
     if ((this.#commands += commands.length) > COMMANDS_PER_RELOAD_MAX) return false;
     for (const command of commands) {
       const answer = await this.#process.command(command).catch(String);
-      if (api?.success.test(answer) === true) continue;
+      if (api.success.test(answer)) continue;
       this.#logger.warn({ command, answer }, 'a runtime command failed; reloading');
       return false;
     }
@@ -136,7 +126,7 @@ export class Configurator {
     const certificates = sites.flatMap(({ hosts }) => hosts.flatMap(({ certificate }) => certificate ?? []));
     return {
       ...Object.fromEntries([settings.defaultCertificate, ...certificates].map(({ file, pem }) => [file, pem])),
-      ...this.#dialect.render(sites, { ...settings, generation: this.#generation }),
+      ...this.#dialect.render(sites, settings),
     };
   }
 }

@@ -1,12 +1,16 @@
 /** What the runner needs to know about nginx or HAProxy. All paths are relative to the proxy's working directory. */
-import type { Certificate, NativeSite, PlanOptions, Upstream } from './plan.ts';
+import type { Certificate, NativeSite, PlanOptions } from './plan.ts';
 
 /** The built-in proxy's socket. */
 export const RELAY_SOCKET = 'relay.sock';
 /** Tells the built-in proxy the IP:PORT at which a request arrived. */
-export const LISTENER_HEADER = 'x-forwarded-listener';
-/** Carries a client's Connection header to the built-in proxy over HTTP/2, which forbids that name. */
-export const CONNECTION_HEADER = 'x-forwarded-connection';
+export const LISTENER_HEADER = 'x-forwarded-server';
+/** A socket of the proxy itself, through which it sends the writes that it would otherwise repeat, or make their clients repeat. */
+export const WRITE_SOCKET = 'writes.sock';
+/** Carries a write's destination across that socket. */
+export const WRITE_HEADER = 'x-forwarded-write';
+/** Exists while the current workers are about to be replaced. */
+export const CLOSING_FILE = 'closing';
 /** The socket of HAProxy's master process. */
 export const COMMAND_SOCKET = 'commands.sock';
 /**
@@ -14,16 +18,13 @@ export const COMMAND_SOCKET = 'commands.sock';
  * current one, the master then ends the replaced ones with their requests.
  */
 export const HOLD_SOCKET = 'hold.sock';
-/** A link to the working directory, which exists until its generation is being replaced. */
-export const currentLink = (generation: number): string => `current-${generation}`;
-/** How long replaced workers may finish their requests and WebSockets, as in ingress-nginx. */
-export const OLD_WORKER_TIMEOUT_MS = 240_000;
 
 export interface Settings {
   readonly servesPlainHttp2: boolean;
-  /** Whether a TLS client that offers both protocols gets HTTP/2. */
-  readonly prefersHttp2: boolean;
-  readonly generation: number;
+  /** Whether this HAProxy fails to tell a client that a pod has aborted an upload, or a response in HTTP/2. */
+  readonly hidesAborts: boolean;
+  /** The built-in proxy's loopback addresses as IP:PORT, IPv4 first. It is each upstream's backup, since it knows new endpoints first. */
+  readonly backups: readonly string[];
   readonly workers: number;
   /** The account of the workers, if the proxy starts as root. */
   readonly account: { readonly user: string; readonly group: string } | undefined;
@@ -48,8 +49,6 @@ export interface Dialect extends Pick<PlanOptions, 'unsupported'> {
   readonly stderrLineStart?: RegExp;
   /** The configuration's files by name, without the certificates. Pure. */
   render(sites: readonly NativeSite[], settings: Settings): Readonly<Record<string, string>>;
-  /** The file without which an upstream's requests go to the built-in proxy. */
-  readonly markerOf?: (upstream: Upstream) => string;
   readonly runtimeApi?: {
     /** The commands for a change of endpoints. Pure. */
     serverCommands(before: readonly NativeSite[], after: readonly NativeSite[]): readonly string[];

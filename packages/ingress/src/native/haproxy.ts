@@ -1,20 +1,21 @@
 /** HAProxy's configuration, and the commands that change its endpoints. Pure. test/golden/haproxy has an example, and decision 0010 the design. */
 import { droppedHeaders } from '../proxy/headers.ts';
 import * as limits from '../proxy/limits.ts';
-import { BACKEND_FAILED, BACKEND_TIMED_OUT, CONNECT_FAILED, SERVER_NAME } from '../proxy/proxy-error.ts';
+import { SERVER_NAME } from '../proxy/proxy-error.ts';
 import {
   COMMAND_SOCKET,
   HOLD_SOCKET,
   LISTENER_HEADER,
-  OLD_WORKER_TIMEOUT_MS,
   RELAY_SOCKET,
+  WRITE_HEADER,
+  WRITE_SOCKET,
   type Dialect,
   type Settings,
 } from './dialect.ts';
 import {
+  AMBIGUOUS_PATH,
   FOREVER_MS,
-  PLAIN_HOST,
-  PLAIN_TARGET,
+  HTTP_UPGRADE,
   upstreamsOf,
   wildcardPattern,
   type NativeHost,
@@ -28,13 +29,11 @@ const EXCLUDED_NAMES_MAX = 250;
 /** Each purge closes half of the unused connections. HAProxy ignores a pod's Keep-Alive header, whose timeout may be one second. */
 const PURGE_DELAY_MS = 100;
 
-/** Matches a header line that leaves its request to the built-in proxy. */
-const unusualLine = String.raw`(?:upgrade|expect|transfer-encoding|content-length):|te: (?!trailers\r)|connection: (?!(?i:keep-alive|close)\r)|host: (?!${PLAIN_HOST}\r)`;
+/** A body of this size fits into HAProxy's buffer, and is sent in one piece. */
+const BUFFERED_BYTES_MAX = 32 * 1024;
+
 const kept = new Set(['host', 'content-length', 'connection', 'te', 'upgrade', 'expect', 'transfer-encoding']);
 const droppedName = [...droppedHeaders.difference(kept), 'x-forwarded-[^:]*'].join('|').replaceAll('-', '[-_]');
-
-const errorFile = (status: string, message: string): string =>
-  `HTTP/1.1 ${status}\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: ${message.length + 1}\r\n\r\n${message}\n`;
 
 /** The name and the settings of each server. */
 const serversOf = ({ servers, protocol }: Upstream): (readonly [string, string])[] =>
@@ -59,15 +58,16 @@ const targetOf = ({ name, paths }: NativeHost, site: number): string =>
 function frontend(
   { addresses, hosts, isEncrypted, publicPort }: NativeSite,
   i: number,
-  { accessLog, prefersHttp2 }: Settings,
+  { accessLog, hidesAborts }: Settings,
 ): string {
-  const alpn = prefersHttp2 ? 'h2,http/1.1' : 'http/1.1,h2';
+  const alpn = hidesAborts ? 'http/1.1,h2' : 'h2,http/1.1';
   const tls = isEncrypted ? ` ssl crt-list ${i}-certificates.list alpn ${alpn}` : '';
   const client = '%[var(sess.client)]';
   const scheme = isEncrypted ? 'https' : 'http';
   const headers = {
     'x-forwarded-for': client,
     'x-real-ip': client,
+    [LISTENER_HEADER]: '%fi:%fp',
     'x-forwarded-host': '%[req.fhdr(host)]',
     'x-forwarded-proto': scheme,
     'x-forwarded-scheme': scheme,
@@ -92,24 +92,34 @@ function frontend(
       "log-format 'request %ST %Ta %ci %fi:%fp %HM %[var(txn.host)] %HU'",
       'http-request set-var(txn.host) req.fhdr(host)',
     ],
-    '# If a pod closes a connection without a response, HAProxy makes the client repeat the request. So only GET and HEAD get a backend.',
-    `acl plain_target pathq -m reg '^${PLAIN_TARGET}$'`,
-    `http-request set-var(txn.to) ${host},map_str(${i}-hosts.map,${otherwise}) if METH_GET plain_target`,
+    '# The built-in proxy gets a request whose host or path a pod might read differently.',
+    String.raw`acl plain_host req.fhdr(host) -m reg '^[\w-]+(?:[.][\w-]+)*(?::[0-9]+)?$'`,
+    `http-request set-var(txn.to) ${host},map_str(${i}-hosts.map,${otherwise}) if plain_host { path_beg / } !METH_CONNECT`,
     hasWildcards && `http-request set-var(txn.to) ${host},map_reg(${i}-wildcards.map) if { var(txn.to) -m str * }`,
     hosts.some(({ paths }) => paths.length > 1) &&
-      'http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } { path,set-var(txn.path) -m found }',
-    '# Most requests have no unusual header and none to drop, and are scanned only once.',
-    `http-request set-var(txn.odd) bool(1) if { req.hdrs -m reg '(?m)^(?:${unusualLine}|(?:${droppedName}):)' }`,
-    `http-request unset-var(txn.to) if { var(txn.odd) -m found } { req.hdrs -m reg '(?m)^(?:${unusualLine})' }`,
+      `http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } !{ path,set-var(txn.path) -m reg '${AMBIGUOUS_PATH}' }`,
+    '# Most requests have no header to drop, and are scanned only once.',
+    `http-request set-var(txn.odd) bool(1) if { req.hdrs -m reg '(?m)^(?:upgrade|${droppedName}):' }`,
     `http-request del-header '^(?:${droppedName})$' -m reg if { var(txn.odd) -m found }`,
+    `http-request del-header upgrade if { var(txn.odd) -m found } { req.fhdr(upgrade) -m reg '${HTTP_UPGRADE}' }`,
     'http-request set-uri %[pathq] if !{ url_beg / } { fc_http_major 1 } { path_beg / }',
     Object.entries(headers).map(([name, value]) => `http-request add-header ${name} ${value}`),
     '# To retry a request that was sent, HAProxy copies it, which costs over a quarter of the throughput.',
     'http-request disable-l7-retry unless { http_first_req } || { var(txn.to),in_table(changing) }',
     `http-response add-header server ${SERVER_NAME} unless { res.fhdr(server) -m found }`,
+    "acl grpc req.fhdr(content-type) -m reg '^application/grpc($|[+;])'",
+    hidesAborts && [
+      "# If a pod aborts an upload, this version closes the client's connection without a response, and the client repeats it.",
+      `acl large req.hdr_val(content-length) gt ${BUFFERED_BYTES_MAX}`,
+      'acl sized req.fhdr(content-length) -m found',
+      'acl chunked req.fhdr(transfer-encoding) -m found',
+    ],
     '# current.acl is cleared when this configuration is out of date. The relays lead to the built-in proxy.',
-    'use_backend %[var(txn.to)] if { int(1) -f current.acl } { var(txn.to),nbsrv gt 0 }',
-    "use_backend relay_grpc if { fc_http_major 2 } { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' }",
+    'use_backend %[var(txn.to)] if METH_GET { int(1) -f current.acl } { var(txn.to),nbsrv gt 0 }',
+    hidesAborts &&
+      'use_backend relay if !grpc large || !grpc chunked || !grpc !sized !METH_DELETE !METH_OPTIONS { fc_http_major 2 }',
+    'use_backend writes if { int(1) -f current.acl } { var(txn.to),nbsrv gt 0 }',
+    'use_backend relay_grpc if { fc_http_major 2 } grpc',
     'default_backend relay',
   );
 }
@@ -140,7 +150,6 @@ const globalSection = ({ workers, account, maxConnections, reusePort }: Settings
     `maxconn ${maxConnections}`,
     !reusePort && 'noreuseport',
     'no strict-limits',
-    `hard-stop-after ${OLD_WORKER_TIMEOUT_MS}ms`,
     `tune.bufsize ${limits.http2ClientLimits.headerBytesMax + 2048}`,
     'tune.http.maxhdr 1024',
     'tune.pattern.cache-size 0',
@@ -154,8 +163,7 @@ const defaults = section(
   'option abortonclose',
   'option dontlognull',
   'option idle-close-on-response',
-  '# With one server, the first retry waits a second, in which its replacement can arrive.',
-  'option redispatch',
+  'option redispatch 1',
   `retries ${limits.TRIES_MAX - 1}`,
   `timeout http-request ${limits.HEAD_TIMEOUT_MS}ms`,
   `timeout http-keep-alive ${limits.CLIENT_IDLE_TIMEOUT_MS}ms`,
@@ -164,28 +172,51 @@ const defaults = section(
   `timeout connect ${limits.CONNECT_TIMEOUT_MS}ms`,
   `timeout check ${limits.CONNECT_TIMEOUT_MS}ms`,
   `timeout server ${FOREVER_MS}ms`,
-  `timeout tunnel ${FOREVER_MS}ms`,
+  `timeout tunnel ${limits.TUNNEL_IDLE_TIMEOUT_MS}ms`,
   `timeout client-fin ${limits.CLIENT_STALL_TIMEOUT_MS}ms`,
-  [502, 503, 504].map((status) => `errorfile ${status} ${status}.http`),
 );
 
 const relay = (name: string, protocol: 'h1' | 'h2'): string =>
   section(
     `backend ${name}`,
     'http-request set-log-level silent',
-    `http-request add-header ${LISTENER_HEADER} %fi:%fp`,
     `server relay unix@${RELAY_SOCKET} proto ${protocol}`,
   );
 
-const backend = (upstream: Upstream): string =>
+/**
+ * If a pod closes its connection without a response, HAProxy answers 502 only to the first request of a client's connection. Otherwise it
+ * closes that connection or refuses the stream, and clients then repeat even a POST. So each write becomes such a first request.
+ */
+const writes = ({ hidesAborts }: Settings): string[] => [
+  section(
+    'backend writes',
+    'option http-server-close',
+    'http-reuse never',
+    hidesAborts &&
+      `http-request wait-for-body time ${limits.CLIENT_STALL_TIMEOUT_MS}ms if { req.fhdr(content-length) -m found }`,
+    `http-request add-header ${WRITE_HEADER} %[var(txn.to)]`,
+    `server self unix@${WRITE_SOCKET}`,
+  ),
+  section(
+    'frontend writes_in',
+    `bind unix@${WRITE_SOCKET} mode 666`,
+    `http-request set-var(txn.to) req.fhdr(${WRITE_HEADER})`,
+    `http-request del-header ${WRITE_HEADER}`,
+    'http-request disable-l7-retry',
+    'use_backend %[var(txn.to)]',
+  ),
+];
+
+const backend = (upstream: Upstream, { backups: [backup] }: Settings): string =>
   section(
     `backend ${upstream.name}`,
     `timeout connect ${upstream.connectTimeoutMs}ms`,
     `timeout server ${upstream.readTimeoutMs}ms`,
     'retry-on conn-failure empty-response',
     `http-response deny if { res.hdrs,length gt ${limits.RESPONSE_HEAD_BYTES_MAX} }`,
-    'http-response del-header upgrade',
+    'http-response del-header upgrade unless { status 101 }',
     serversOf(upstream).map((server) => `server ${server.join(' ')}`),
+    `server built-in ${backup} backup${upstream.protocol === 'h2c' ? ' proto h2' : ''}`,
   );
 
 function render(sites: readonly NativeSite[], settings: Settings): Record<string, string> {
@@ -211,16 +242,12 @@ function render(sites: readonly NativeSite[], settings: Settings): Record<string
     section('frontend hold', `bind unix@${HOLD_SOCKET} mode 600`, 'http-request return status 200'),
     ...sites.map((site, i) => frontend(site, i, settings)),
     section('backend changing', 'stick-table type string len 256 size 10k expire 1m store gpt0'),
+    ...writes(settings),
     relay('relay', 'h1'),
     relay('relay_grpc', 'h2'),
-    ...upstreamsOf(sites).map(backend),
+    ...upstreamsOf(sites).map((each) => backend(each, settings)),
   ].join('\n\n');
-  return {
-    ...Object.fromEntries(Object.entries(files).map(([name, text]) => [name, `${text}\n`])),
-    '502.http': errorFile('502 Bad Gateway', BACKEND_FAILED),
-    '503.http': errorFile('502 Bad Gateway', CONNECT_FAILED),
-    '504.http': errorFile('504 Gateway Timeout', BACKEND_TIMED_OUT),
-  };
+  return Object.fromEntries(Object.entries(files).map(([name, text]) => [name, `${text}\n`]));
 }
 
 /** A server that has connections cannot be deleted, so a removed one stays disabled until the next reload. */

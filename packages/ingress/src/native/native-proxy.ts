@@ -2,14 +2,14 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { backoffMs, systemClock, type Cancel, type HostPort } from '@naru/component';
+import { backoffMs, formatHostPort, systemClock, type Cancel, type HostPort } from '@naru/component';
 import { findProxy, type FoundProxy, type NativeProxyName } from '@naru/node';
 import { Counter, Gauge, type Registry } from 'prom-client';
 import type { IngressProxy } from '../proxy/ingress-proxy.ts';
 import { HANDOVER_MS, openListener, type Listener, type ListenerOptions } from '../proxy/listener.ts';
 import { trustForwarding, unmapped, type ClientRequest } from '../proxy/request-target.ts';
 import { Configurator } from './configurator.ts';
-import { CONNECTION_HEADER, LISTENER_HEADER, RELAY_SOCKET, type Dialect, type Settings } from './dialect.ts';
+import { LISTENER_HEADER, RELAY_SOCKET, type Dialect, type Settings } from './dialect.ts';
 import { haproxy } from './haproxy.ts';
 import { nginx } from './nginx.ts';
 import { certificateOf, planSite, routeAt, type PlanOptions, type Site } from './plan.ts';
@@ -70,6 +70,8 @@ export class NativeProxy implements AsyncDisposable {
   readonly #reloads: Counter;
   readonly #frontends = new Set<Frontend>();
   #relay: Listener | undefined;
+  /** By IP:PORT. */
+  readonly #backups = new Map<string, Listener>();
   /** The end of the queue of synchronizations. */
   #last: Promise<unknown> = Promise.resolve();
   #cancelTimer: Cancel | undefined;
@@ -124,6 +126,7 @@ export class NativeProxy implements AsyncDisposable {
     });
     const self: NativeProxy = cleanup.use(new NativeProxy({ ...given, logger, maxConnections }, found, process));
     await self.#openRelay();
+    await self.#openBackups();
     self.#repeat(TOUCH_INTERVAL_MS, async () => await process.touch());
     self.#repeat(INSPECTION_INTERVAL_MS, async () => await self.#inspect());
     cleanup.move();
@@ -185,6 +188,7 @@ export class NativeProxy implements AsyncDisposable {
     // This ends the WebSockets, for which the proxy would wait.
     await Promise.all([this.#relay?.[Symbol.asyncDispose](), this.#process.drained()]);
     await this.#process[Symbol.asyncDispose]();
+    for (const each of this.#backups.values()) await each[Symbol.asyncDispose]();
   }
 
   async #stop(handOverMs: number): Promise<void> {
@@ -230,8 +234,9 @@ export class NativeProxy implements AsyncDisposable {
         reusePort,
         accessLog,
         account,
+        backups: [...this.#backups.keys()],
         servesPlainHttp2: this.servesPlainHttp2,
-        prefersHttp2: this.#found.avoidsHttp2 === undefined,
+        hidesAborts: this.#found.avoidsHttp2 !== undefined,
         defaultCertificate: certificateOf(defaultCertificate.current),
       };
       const hasReloaded = sites.length > 0 && (await this.#configurator.apply({ sites, settings }));
@@ -268,12 +273,29 @@ export class NativeProxy implements AsyncDisposable {
   }
 
   async #openRelay(): Promise<void> {
+    this.#relay = await this.#listen(join(this.#process.dir, RELAY_SOCKET));
+  }
+
+  /** They use TCP, because nginx would bind the pods' source address to a Unix socket too. */
+  async #openBackups(): Promise<void> {
+    for (const host of ['127.0.0.1', '::1']) {
+      const listener = await this.#listen({ host, port: 0 }).catch((error: unknown) => {
+        if (host !== '::1') throw error;
+      });
+      if (listener !== undefined) this.#backups.set(formatHostPort({ host, port: listener.port }), listener);
+    }
+  }
+
+  async #listen(address: string | HostPort): Promise<Listener> {
     const { defaultCertificate, clock, logger } = this.#options;
     const proxyOf = (request: ClientRequest): IngressProxy | undefined => {
       const frontend = this.#frontendAt(String(request.headers[LISTENER_HEADER]));
       if (frontend !== undefined)
-        trustForwarding(request, { port: frontend.port, isEncrypted: frontend.site.isEncrypted });
-      if (request.httpVersionMajor === 2) request.headers.connection = request.headers[CONNECTION_HEADER]?.toString();
+        trustForwarding(request, {
+          port: frontend.port,
+          isEncrypted: frontend.site.isEncrypted,
+          isBackup: typeof address !== 'string',
+        });
       return frontend?.proxy;
     };
     const proxy: ListenerOptions['proxy'] = {
@@ -281,13 +303,7 @@ export class NativeProxy implements AsyncDisposable {
       upgrade: (request, socket, head) =>
         (proxyOf(request)?.upgrade ?? (() => void socket.destroy()))(request, socket, head),
     };
-    this.#relay = await openListener({
-      address: join(this.#process.dir, RELAY_SOCKET),
-      proxy,
-      defaultCertificate,
-      clock,
-      logger,
-    });
+    return await openListener({ address, proxy, defaultCertificate, purpose: 'relay', clock, logger });
   }
 
   /** @param listener IP:PORT, without brackets */

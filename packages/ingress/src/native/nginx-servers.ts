@@ -1,8 +1,15 @@
 /** nginx's server blocks: the hosts, paths and certificates of a site. Pure. */
 import { crc32 } from 'node:zlib';
 import { formatHostPort } from '@naru/component';
-import type { Settings } from './dialect.ts';
-import { wildcardPattern, type NativeHost, type NativePath, type NativeSite, type Upstream } from './plan.ts';
+import { WRITE_SOCKET, type Settings } from './dialect.ts';
+import {
+  FOREVER_MS,
+  wildcardPattern,
+  type NativeHost,
+  type NativePath,
+  type NativeSite,
+  type Upstream,
+} from './plan.ts';
 import { block, joined } from './syntax.ts';
 
 /**
@@ -21,19 +28,30 @@ const nameOf = ({ name }: NativeHost): string => (name.startsWith('*') ? `"~^${w
 const mapKeyOf = ({ name }: NativeHost): string =>
   name.startsWith('*') ? `"~*^${wildcardPattern(name)}[.]$"` : `"${name}."`;
 
+/** Only an error page leads to a named location, and keeps the method, the target and the body. */
+export const RELAY_STATUS = 418;
+export const RELAY = `return ${RELAY_STATUS};`;
+
 function location({ path, isExact, upstream }: NativePath, variable?: string): string {
   const head = `location ${isExact ? '= ' : ''}"${path}"`;
   const [server] = upstream?.servers ?? [];
-  if (upstream === undefined || server === undefined) return block(head, 'try_files /none $relay;');
+  if (upstream === undefined || server === undefined) return block(head, RELAY);
   const name = variable ?? upstreamName(upstream);
+  const module = upstream.protocol === 'h2c' ? 'grpc' : 'proxy';
+  // The gRPC module cannot change a request's method.
+  const write =
+    module === 'grpc'
+      ? [RELAY]
+      : [`set $write "$request_method ${name} $source";`, 'set $source "";', `proxy_pass http://unix:${WRITE_SOCKET};`];
   return block(
     head,
-    `try_files $markers/${name} $relay;`,
-    `proxy_pass http://${name};`,
-    server.source !== undefined && `proxy_bind ${server.source};`,
-    `proxy_connect_timeout ${upstream.connectTimeoutMs}ms;`,
-    `proxy_read_timeout ${upstream.readTimeoutMs}ms;`,
-    'add_header server $default_server always;',
+    module === 'grpc' ? [`grpc_pass ${name};`, `client_body_timeout ${FOREVER_MS}ms;`] : `proxy_pass http://${name};`,
+    server.source !== undefined && [`set $source ${server.source};`, `${module}_bind $source;`],
+    upstream.bodyBytesMax > 0 && `client_max_body_size ${upstream.bodyBytesMax};`,
+    `${module}_connect_timeout ${upstream.connectTimeoutMs}ms;`,
+    `${module}_send_timeout ${upstream.sendTimeoutMs}ms;`,
+    ['read_timeout', 'next_upstream_timeout'].map((each) => `${module}_${each} ${upstream.readTimeoutMs}ms;`),
+    block('if ($is_repeated_write)', write),
   );
 }
 
@@ -74,7 +92,8 @@ export function serverBlocks(site: NativeSite, i: number, settings: Settings): s
     return joined(
       listens(site, settings, host),
       isEncrypted && (isDefault || preloaded.has(host)) && [`ssl_certificate ${file};`, `ssl_certificate_key ${file};`],
-      'include fallbacks.conf;',
+      'include server.conf;',
+      host.paths.length > 1 && block('if ($is_ambiguous_path)', RELAY),
       host.paths.length === 0 && location({ path: '/', isExact: false, upstream: undefined }),
       host.paths.map((each, path) => location(each, shared.has(host) ? variableOf(path) : undefined)),
     );

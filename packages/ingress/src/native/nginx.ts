@@ -1,31 +1,24 @@
 /** nginx's configuration. Pure. test/golden/nginx has an example, and decision 0010 the design. */
-import { hopByHopHeaders } from '@naru/component';
 import { droppedHeaders } from '../proxy/headers.ts';
 import * as limits from '../proxy/limits.ts';
-import { BACKEND_FAILED, BACKEND_TIMED_OUT, SERVER_NAME } from '../proxy/proxy-error.ts';
 import {
-  CONNECTION_HEADER,
-  currentLink,
+  CLOSING_FILE,
   LISTENER_HEADER,
-  OLD_WORKER_TIMEOUT_MS,
   RELAY_SOCKET,
+  WRITE_HEADER,
+  WRITE_SOCKET,
   type Dialect,
   type Settings,
 } from './dialect.ts';
-import { OWN_SERVERS_MAX, serverBlocks, upstreamName } from './nginx-servers.ts';
-import { FOREVER_MS, PLAIN_HOST, PLAIN_TARGET, upstreamsOf, type NativeSite, type Upstream } from './plan.ts';
+import { OWN_SERVERS_MAX, RELAY, RELAY_STATUS, serverBlocks, upstreamName } from './nginx-servers.ts';
+import { AMBIGUOUS_PATH, FOREVER_MS, HTTP_UPGRADE, upstreamsOf, type NativeSite, type Upstream } from './plan.ts';
 import { block, joined } from './syntax.ts';
 
-/**
- * The digits of a small body's Content-Length. Such a body fits into a socket's send buffer, which matters because nginx's HTTP/1.1
- * client does not resume a blocked upload once the response has begun.
- */
-const BODY_DIGITS_MAX = 5;
 const UNLIMITED_REQUESTS = 1_000_000_000;
 
 /** nginx cannot drop headers by prefix. These are the `X-Forwarded-*` headers that frameworks and authenticating proxies use. */
 const forwardedSuffixes =
-  `access-token by client-cert email for groups host listener method path port preferred-username prefix proto
+  `access-token by client-cert email for groups host method path port preferred-username prefix proto
   protocol scheme server ssl tls-client-cert uri url user`.split(/\s+/u);
 
 /** A header name with each combination of hyphens and underscores. */
@@ -40,6 +33,8 @@ const spellingsOf = (name: string): string[] =>
 const setHeaders = (module: 'proxy' | 'grpc', headers: Readonly<Record<string, string>>): string[] =>
   Object.entries(headers).map(([name, value]) => `${module}_set_header ${name} "${value}";`);
 
+const listener = { [LISTENER_HEADER]: '$server_addr:$server_port' };
+
 function podHeaders(sites: readonly NativeSite[]): string {
   const isDualStack = sites.some(({ addresses }) => addresses.some(({ host }) => host === '::'));
   const client = isDualStack ? '$unmapped_address' : '$remote_addr';
@@ -48,7 +43,7 @@ function podHeaders(sites: readonly NativeSite[]): string {
   );
   const headers = {
     host: '$http_host',
-    te: '$http_te',
+    ...listener,
     'x-forwarded-for': client,
     'x-forwarded-host': '$http_host',
     'x-forwarded-port': publicPorts.length > 0 ? '$public_port' : '$server_port',
@@ -59,55 +54,41 @@ function podHeaders(sites: readonly NativeSite[]): string {
   };
   const dropped = [...droppedHeaders, ...forwardedSuffixes.map((each) => `x-forwarded-${each}`)]
     .flatMap(spellingsOf)
-    .filter((each) => each !== 'content-length' && !(each in headers));
+    .filter((each) => !['content-length', 'transfer-encoding', 'te'].includes(each) && !(each in headers));
+  const all = { ...headers, ...Object.fromEntries([...dropped, WRITE_HEADER].map((name) => [name, ''])) };
+  const ofHttp1 = { te: '$trailers', upgrade: '$upgrade', connection: '$connection_upgrade', [WRITE_HEADER]: '$write' };
   return joined(
     isDualStack && block('map $remote_addr $unmapped_address', '"~^::ffff:(.*[.].*)" $1;', 'default $remote_addr;'),
     publicPorts.length > 0 && block('map $server_port $public_port', publicPorts, 'default $server_port;'),
-    setHeaders('proxy', headers),
     '# An empty value drops the header.',
-    setHeaders('proxy', Object.fromEntries(dropped.map((name) => [name, '']))),
+    setHeaders('proxy', { ...all, ...ofHttp1 }),
+    upstreamsOf(sites).some(({ protocol }) => protocol === 'h2c') && setHeaders('grpc', all),
   );
 }
 
 /** The built-in proxy gets the other headers as the client sent them. */
-const relayHeaders = {
-  host: '$target_host',
-  'x-real-ip': '$remote_addr',
-  [LISTENER_HEADER]: '$server_addr:$server_port',
-};
+const relayHeaders = { host: '$target_host', 'x-real-ip': '$remote_addr', ...listener };
 
-/** The named locations of every server block. */
-function fallbacks({ generation }: Settings): string {
-  const relay = (name: string, ...own: readonly string[]): string[] => {
-    // Without `postpone_output 0`, an aborted response can lose its head, and the client then repeats the request.
-    const body = [...own, 'postpone_output 0;', 'error_page 502 = @failed;', 'access_log off;'];
-    return [
-      block(`location @${name}`, `try_files /${currentLink(generation)}/ @${name}_closing;`, body),
-      block(`location @${name}_closing`, 'keepalive_timeout 0;', body),
-    ];
-  };
-  return joined(
-    '# A reload closes idle connections, even if a request is on its way. So workers that are about to be replaced',
-    '# end each connection with its next response.',
-    relay(
-      'relay_http1',
-      'proxy_pass http://relay_http1$request_uri;',
-      'add_header upgrade $upstream_http_upgrade always;',
-      ...setHeaders('proxy', {
-        ...relayHeaders,
-        te: '$http_te',
-        connection: '$http_connection',
-        upgrade: '$http_upgrade',
-      }),
-    ),
-    relay('relay_http2', 'grpc_pass grpc://relay_http2;', `client_body_timeout ${FOREVER_MS}ms;`),
-    block('location @failed', `return 502 "${BACKEND_FAILED}\\n";`),
-    block('location @timed_out', `return 504 "${BACKEND_TIMED_OUT}\\n";`),
-  );
-}
+/** The part that all server blocks have in common. */
+const everyServer = joined(
+  '# A reload closes idle connections, even if a request is on its way. So clients are first asked to close theirs.',
+  block(`if (-f ${CLOSING_FILE})`, 'set $closing $close_if_http1;'),
+  block('if ($is_ambiguous_host)', RELAY),
+  `error_page ${RELAY_STATUS} = @relay;`,
+  block(
+    'location @relay',
+    'access_log off;',
+    'proxy_pass http://relay$request_uri;',
+    'proxy_method $request_method;',
+    setHeaders('proxy', { ...relayHeaders, te: '$http_te', connection: '$http_connection', upgrade: '$http_upgrade' }),
+    setHeaders('grpc', relayHeaders),
+    ['proxy', 'grpc'].map((module) => `${module}_next_upstream off;`),
+    `client_body_timeout ${FOREVER_MS}ms;`,
+    block('if ($is_grpc)', `grpc_pass unix:${RELAY_SOCKET};`),
+  ),
+);
 
 const storage = joined(
-  'root .;',
   ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path temporary;`),
   ['server_names', 'map', 'variables'].flatMap((name) => [
     `${name}_hash_bucket_size 512;`,
@@ -138,6 +119,8 @@ const clients = ({ servesPlainHttp2, accessLog }: Settings): string =>
     `access_log ${accessLog ? '"" naru buffer=32k flush=100ms' : 'off'};`,
   );
 
+const map = (from: string, to: string, ...cases: readonly string[]): string => block(`map "${from}" ${to}`, cases);
+
 const forwarding = joined(
   '# Pods and the built-in proxy',
   'include pod-headers.conf;',
@@ -147,65 +130,81 @@ const forwarding = joined(
   `proxy_buffers 4 ${limits.RESPONSE_HEAD_BYTES_MAX};`,
   'proxy_redirect off;',
   ['proxy', 'grpc'].flatMap((module) => [
-    `${module}_next_upstream off;`,
+    `${module}_next_upstream_tries ${limits.TRIES_MAX + 1};`,
     `${module}_read_timeout ${FOREVER_MS}ms;`,
     `${module}_send_timeout ${FOREVER_MS}ms;`,
     `${module}_buffer_size ${limits.RESPONSE_HEAD_BYTES_MAX};`,
     `${module}_ignore_headers x-accel-redirect x-accel-expires x-accel-limit-rate x-accel-buffering x-accel-charset;`,
-    `${module}_pass_header server;`,
   ]),
-  [...hopByHopHeaders].map((name) => `proxy_hide_header ${name};`),
-  setHeaders('grpc', { ...relayHeaders, [CONNECTION_HEADER]: '$http_connection', 'proxy-connection': '' }),
-  block('map $upstream_http_server $default_server', `"" ${SERVER_NAME};`),
-  block('map $request $target_host', '"~*^[^ ]+ +https?://([^/? ]+)" $1;', 'default $http_host;'),
+  '# HTTP/2 clients refuse a response that offers an upgrade. nginx itself sets the header of a 101.',
+  'proxy_hide_header upgrade;',
+  'add_header upgrade $accepted_upgrade always;',
+  'add_header connection $closing always;',
+  'uninitialized_variable_warn off;',
+  map('$status', '$accepted_upgrade', '101 $upstream_http_upgrade;'),
+  map('$http2$http_upgrade', '$close_if_http1', '"" close;'),
+  map('$http_upgrade', '$upgrade', `"~${HTTP_UPGRADE}" "";`, 'default $http_upgrade;'),
+  map('$upgrade', '$connection_upgrade', '"" "";', 'default upgrade;'),
+  map('$http_te', '$trailers', 'trailers trailers;'),
+  map('$http2,$content_type', '$is_grpc', '"~^h2c?,application/grpc($|[+;])" 1;'),
+  map('$request', '$target_host', '"~*^[^ ]+ +https?://([^/? ]+)" $1;', 'default $http_host;'),
+  '# A pod must get the Host header by which the request was routed.',
+  map('$host $http_host', '$is_ambiguous_host', String.raw`"~*^([\w.-]+) \1(:[0-9]+)?$" "";`, 'default 1;'),
+  map('$request_uri', '$is_ambiguous_path', `"~^[^?]*?(?:${AMBIGUOUS_PATH})" 1;`),
 );
 
-/** Each part of a request that nginx forwards itself, with its PCRE. One map for all of them is faster than one for each. */
-const plainRequest = {
-  $request: `(?:GET|HEAD) ${PLAIN_TARGET} HTTP/1[.][01]`,
-  $http_host: PLAIN_HOST,
-  $http_connection: '(?i:keep-alive|close|)',
-  $http_te: '(?:trailers)?',
-  $http_transfer_encoding$content_length: '',
-};
-
-const routing = ({ generation }: Settings): string =>
-  joined(
-    "# A plain GET or HEAD in HTTP/1 goes to a pod while its upstream's marker file exists. All others go to the built-in proxy.",
+/** nginx retries a request that a pod has read, unless it is a POST, PATCH or LOCK. No setting adds other methods. */
+const writes = joined(
+  '# A write such as PUT comes back here as a POST, so that it is retried only until it has been sent.',
+  map(
+    '$request_method',
+    '$is_repeated_write',
+    ...['GET', 'HEAD', 'OPTIONS', 'POST', 'PATCH'].map((each) => `${each} "";`),
+    'default 1;',
+  ),
+  map('$is_repeated_write', '$sent_method', '1 POST;', 'default $request_method;'),
+  'proxy_method $sent_method;',
+  block(
+    'server',
+    `listen unix:${WRITE_SOCKET};`,
+    'access_log off;',
+    '# The variables that only the locations of native hosts set.',
+    ['write', 'source', 'closing'].map((name) => `set $${name} "";`),
     block(
-      `map "${Object.keys(plainRequest).join('\\n')}" $markers`,
-      `"~^${Object.values(plainRequest).join('\\n')}$" /${currentLink(generation)};`,
-      'default /none;',
+      'location /',
+      block(
+        `if ($http_${WRITE_HEADER.replaceAll('-', '_')} !~ "^(?<method>[^ ]+) (?<upstream>[^ ]+) ?(?<from>.*)")`,
+        'return 400;',
+      ),
+      'proxy_pass http://$upstream;',
+      'proxy_method $method;',
+      'proxy_bind $from;',
+      `proxy_connect_timeout ${limits.CONNECT_TIMEOUT_MS}ms;`,
+      setHeaders('proxy', { host: '$http_host', te: '$http_te', connection: '', [WRITE_HEADER]: '' }),
     ),
-    '# HTTP/2 requests and large uploads need the gRPC module, which is a full-duplex HTTP/2 client.',
-    block(
-      'map "$http2,$http_transfer_encoding$content_length,$request" $relay',
-      '"~^h2" @relay_http2;',
-      `"~^,[^,]{${BODY_DIGITS_MAX + 1},},[^ ]+ /" @relay_http2;`,
-      'default @relay_http1;',
-    ),
-    '# The built-in proxy retries a request that got no response, or no connection in time.',
-    'error_page 502 = $after_failure;',
-    'error_page 504 = $after_timeout;',
-    block('map $upstream_bytes_received $after_failure', '0 @relay_http1;', 'default @failed;'),
-    block('map $upstream_bytes_sent $after_timeout', '0 @relay_http1;', 'default @timed_out;'),
-  );
+  ),
+);
 
-function upstreamBlocks(upstreams: readonly Upstream[]): string[] {
+function upstreamBlocks(upstreams: readonly Upstream[], { backups }: Settings): string[] {
   // nginx allocates each upstream's idle connections in advance.
   const idle = upstreams.length > OWN_SERVERS_MAX ? 64 : limits.IDLE_CONNECTIONS_MAX;
-  const upstream = (name: string, servers: readonly { readonly address: string }[]): string =>
+  const upstream = (name: string, servers: readonly string[]): string =>
     block(
       `upstream ${name}`,
-      servers.map(({ address }) => `server ${address} max_fails=0;`),
+      servers.map((each) => `server ${each} max_fails=0;`),
       `keepalive ${idle};`,
       `keepalive_requests ${UNLIMITED_REQUESTS};`,
       `keepalive_timeout ${limits.BACKEND_IDLE_TIMEOUT_MS}ms;`,
     );
-  const relay = [{ address: `unix:${RELAY_SOCKET}` }];
+  const serversOf = ({ servers }: Upstream): string[] => {
+    // The source address is bound for the backup too, which therefore needs its family.
+    const isIpv6 = servers[0]?.source?.includes(':') === true;
+    const backup = backups.filter((each) => each.startsWith('[') === isIpv6).map((each) => `${each} backup`);
+    return [...servers.map(({ address }) => address), ...backup];
+  };
   return [
-    ...['relay_http1', 'relay_http2'].map((name) => upstream(name, relay)),
-    ...upstreams.map((each) => upstream(upstreamName(each), each.servers)),
+    upstream('relay', [`unix:${RELAY_SOCKET}`]),
+    ...upstreams.map((each) => upstream(upstreamName(each), serversOf(each))),
   ];
 }
 
@@ -219,8 +218,8 @@ function render(sites: readonly NativeSite[], settings: Settings): Record<string
     storage,
     clients(settings),
     forwarding,
-    routing(settings),
-    ...upstreamBlocks(upstreams),
+    writes,
+    ...upstreamBlocks(upstreams, settings),
     ...sites.flatMap((site, i) => serverBlocks(site, i, settings)),
   ];
   const config = joined(
@@ -230,14 +229,12 @@ function render(sites: readonly NativeSite[], settings: Settings): Record<string
     'pcre_jit on;',
     account !== undefined && `user ${account.user} ${account.group};`,
     `worker_processes ${workers};`,
-    `worker_shutdown_timeout ${OLD_WORKER_TIMEOUT_MS}ms;`,
     block('events', `worker_connections ${connections + (listeners + 4) * workers};`),
     block('http', sections.join('\n\n')),
   );
   return {
-    ...Object.fromEntries(upstreams.map((each) => [upstreamName(each), ''])),
     'pod-headers.conf': `${podHeaders(sites)}\n`,
-    'fallbacks.conf': `${fallbacks(settings)}\n`,
+    'server.conf': `${everyServer}\n`,
     'nginx.conf': `${config}\n`,
   };
 }
@@ -258,9 +255,8 @@ export const nginx: Dialect = {
     routine: /^\S+ \S+ \[notice\]/u,
   },
   unsupported({ protocol, servers: [first, ...others] }) {
-    if (protocol !== 'http') return 'TLS or HTTP/2 to the backend';
+    if (protocol !== 'http' && protocol !== 'h2c') return 'TLS to the backend';
     return others.some(({ source }) => source !== first?.source) ? 'endpoints in several networks' : undefined;
   },
   render,
-  markerOf: upstreamName,
 };

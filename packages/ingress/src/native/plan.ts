@@ -17,10 +17,13 @@ const plainPath = /^(?:\/[\w.~:@/-]{0,200})?$/u;
 /** A label or path segment that no plain rule names. */
 const OTHER = '!';
 
-/** PCRE for a Host header that all three proxies read alike. */
-export const PLAIN_HOST = '(?![[:graph:]]{254})[A-Za-z0-9_-]++(?:[.][A-Za-z0-9_-]++)*+(?::[0-9]+)?';
-/** PCRE for a path and query that the built-in proxy forwards unchanged, and whose escapes cannot decode to part of a plain path. */
-export const PLAIN_TARGET = String.raw`(?![^? ]*?(?:/[/.]|\x5c|%(?!20|[89a-fA-F])))/[\x21\x22\x24-\x7e]*+`;
+/**
+ * PCRE for a part of a path that a proxy and a backend may resolve differently: an empty or dot segment, a backslash, or an escape
+ * that can decode to part of a plain path. If a host has several rules, the built-in proxy normalizes such a path.
+ */
+export const AMBIGUOUS_PATH = String.raw`//|/[.][.]?(?:[/?#]|$)|\x5c|%(?!20|[89a-fA-F])`;
+/** PCRE for an Upgrade header whose tunnel would carry further HTTP requests, which no rule would see. */
+export const HTTP_UPGRADE = '(?i)(?:^|[ ,])(?:h2|http|tls)';
 
 export interface Certificate {
   /** Derived from the content. */
@@ -141,6 +144,7 @@ function unsupported(route: Route, { isEncrypted }: Site): string | undefined {
   type Field = keyof Route | keyof NonNullable<typeof filters> | keyof NonNullable<typeof transport>;
   type Expressed = 'ingress' | 'backend' | 'filters' | 'transport' | 'prefix' | keyof Upstream;
   const reasons: Record<Exclude<Field, Expressed>, unknown> = {
+    needsBuiltInProxy: route.needsBuiltInProxy === true && 'annotation',
     refusal: route.refusal && 'invalid rule',
     protections: route.protections?.length && 'access rules',
     affinity: route.affinity && 'session affinity',

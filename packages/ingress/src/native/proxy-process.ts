@@ -1,8 +1,8 @@
 /** Runs nginx or HAProxy in a private directory. */
 import type { ChildProcess } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
-import { chmodSync, writeFileSync } from 'node:fs';
-import { chmod, chown, lutimes, mkdir, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
+import { chmodSync, rmSync, writeFileSync } from 'node:fs';
+import { chmod, chown, lutimes, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -10,17 +10,29 @@ import { text } from 'node:stream/consumers';
 import { messageOf, systemClock, type Logger } from '@naru/component';
 import { endGuarded, guardTemporary, removeTree, runProgram, spawnGuarded } from '@naru/node';
 import { CONNECTIONS_MAX, DRAIN_TIMEOUT_MS } from '../proxy/limits.ts';
-import { COMMAND_SOCKET, currentLink, HOLD_SOCKET, RELAY_SOCKET, type Dialect, type Settings } from './dialect.ts';
+import {
+  CLOSING_FILE,
+  COMMAND_SOCKET,
+  HOLD_SOCKET,
+  RELAY_SOCKET,
+  WRITE_SOCKET,
+  type Dialect,
+  type Settings,
+} from './dialect.ts';
 import { lineSplitter } from './log-lines.ts';
 
 const LOAD_TIMEOUT_MS = 60_000;
 /**
- * The milliseconds before a reload in which busy connections end with a response. They are counted in ticks, because those responses
- * need this process's event loop.
+ * The milliseconds before a reload in which busy connections end with a response. They are counted in ticks, because the responses of
+ * the built-in proxy need this process's event loop.
  */
 const RETIREMENT_TICKS = 25;
 /** The replaced configurations whose workers may still run. */
-export const OLD_GENERATIONS_MAX = 16;
+export const OLD_GENERATIONS_MAX = 32;
+/** With so many, new endpoints wait until the oldest has had `OLD_WORKER_GRACE_MS`. The rest is for rules, certificates and ports. */
+export const ENDPOINT_GENERATIONS_MAX = 24;
+/** ingress-nginx's limit for all replaced workers. */
+const OLD_WORKER_GRACE_MS = 240_000;
 
 type Files = Readonly<Record<string, string>>;
 
@@ -80,7 +92,6 @@ export class ProxyProcess implements AsyncDisposable {
   readonly #workers = new Map<number, { readonly generation: number; readonly startedAt: number }>();
   #master: ChildProcess | undefined;
   #generation = 0;
-  #isRetired = true;
   readonly #written = new Map<string, string>();
   #loaded: Files = {};
   #problems: string[] = [];
@@ -102,9 +113,10 @@ export class ProxyProcess implements AsyncDisposable {
     return this.#directory.account;
   }
 
-  /** The number of replaced configurations whose workers still run. */
-  get oldGenerations(): number {
-    return new Set([this.#generation, ...this.#workers.values().map(({ generation }) => generation)]).size - 1;
+  /** Whether a reload for new endpoints can run without ending a recent request. */
+  get hasRoomForEndpoints(): boolean {
+    const { count, oldestMs } = this.#oldGenerations();
+    return count < ENDPOINT_GENERATIONS_MAX || oldestMs >= OLD_WORKER_GRACE_MS;
   }
 
   get isRunning(): boolean {
@@ -113,13 +125,11 @@ export class ProxyProcess implements AsyncDisposable {
 
   /** Starts the proxy, or reloads it. @throws Error if it refuses the files; it then keeps its last configuration */
   async load(files: Files, generation: number): Promise<void> {
-    await this.#retireGeneration();
-    for (let i = 0; i < RETIREMENT_TICKS && this.isRunning; i++) await systemClock.sleep(1);
     await this.#makeRoom();
     this.#write(files);
-    await symlink('.', join(this.dir, currentLink(generation)));
+    await this.#retireGeneration();
+    for (let i = 0; i < RETIREMENT_TICKS && this.isRunning; i++) await systemClock.sleep(1);
     this.#generation = generation;
-    this.#isRetired = false;
     this.#problems = [];
     const done = once(this.#events, this.isRunning ? 'reloaded' : 'started', {
       signal: AbortSignal.timeout(LOAD_TIMEOUT_MS),
@@ -129,19 +139,16 @@ export class ProxyProcess implements AsyncDisposable {
     try {
       await done;
     } finally {
+      await rm(join(this.dir, CLOSING_FILE), { force: true });
       await this.#answers();
     }
     // The workers that were just replaced may still read their certificates.
     const needed = { ...this.#loaded, ...files };
-    await this.remove([...this.#written.keys()].filter((name) => !(name in needed)));
-    this.#loaded = files;
-  }
-
-  async remove(names: readonly string[]): Promise<void> {
-    for (const name of names) {
+    for (const name of [...this.#written.keys()].filter((each) => !(each in needed))) {
       await rm(join(this.dir, name), { force: true });
       this.#written.delete(name);
     }
+    this.#loaded = files;
   }
 
   /** False if something else has removed a file. The result is unreliable during `load`. */
@@ -155,7 +162,7 @@ export class ProxyProcess implements AsyncDisposable {
     return [
       RELAY_SOCKET,
       ...this.#written.keys(),
-      ...(this.#isRetired ? [] : [currentLink(this.#generation)]),
+      ...(this.isRunning ? [WRITE_SOCKET] : []),
       ...(this.isRunning && this.#options.dialect.runtimeApi !== undefined ? [COMMAND_SOCKET] : []),
     ].every((name) => present.has(name));
   }
@@ -165,7 +172,6 @@ export class ProxyProcess implements AsyncDisposable {
     await this[Symbol.asyncDispose]();
     this.#written.clear();
     this.#directory = await createDirectory();
-    this.#isRetired = true;
   }
 
   /** Runs the proxy's own configuration check. @returns its complaint, if any */
@@ -232,22 +238,33 @@ export class ProxyProcess implements AsyncDisposable {
     this.#directory.guard[Symbol.dispose]();
   }
 
-  /** Makes the current workers leave all further requests to the built-in proxy, which always has the latest routes. */
+  /**
+   * nginx then ends each connection with its next response. HAProxy's replaced workers serve one more request on each, and now leave it to
+   * the built-in proxy, which has the latest routes.
+   */
   async #retireGeneration(): Promise<void> {
     const { bypass } = this.#options.dialect.runtimeApi ?? {};
-    this.#isRetired = true;
-    await rm(join(this.dir, currentLink(this.#generation)), { force: true });
-    if (bypass !== undefined) await this.command(bypass).catch(() => undefined);
+    const retired = bypass === undefined ? writeFile(join(this.dir, CLOSING_FILE), '') : this.command(bypass);
+    await retired.catch(() => undefined);
   }
 
-  /** Waits until one more generation may become old. The oldest is ended once it has had DRAIN_TIMEOUT_MS. */
+  /** The replaced configurations whose workers still run. `oldestMs` is the time since the oldest was replaced. */
+  #oldGenerations(): { readonly count: number; readonly oldestPids: readonly number[]; readonly oldestMs: number } {
+    const [oldest = [], ...later] = Map.groupBy(this.#workers, ([, each]) => each.generation).values();
+    const now = systemClock.monotonic();
+    const oldestMs = now - (later[0]?.[0]?.[1].startedAt ?? now);
+    return { count: later.length, oldestPids: oldest.map(([pid]) => pid), oldestMs };
+  }
+
+  /** Ends the oldest generations until one more may become old. At the limit, each gets at least DRAIN_TIMEOUT_MS. */
   async #makeRoom(): Promise<void> {
     for (; ; await systemClock.sleep(50)) {
-      const [oldest = [], ...later] = Map.groupBy(this.#workers, ([, each]) => each.generation).values();
-      if (later.length < OLD_GENERATIONS_MAX) return;
-      if (systemClock.monotonic() < (later[0]?.[0]?.[1].startedAt ?? 0) + DRAIN_TIMEOUT_MS) continue;
+      const { count, oldestPids, oldestMs } = this.#oldGenerations();
+      const isFull = count >= OLD_GENERATIONS_MAX;
+      if (count < ENDPOINT_GENERATIONS_MAX || (!isFull && oldestMs < OLD_WORKER_GRACE_MS)) return;
+      if (oldestMs < DRAIN_TIMEOUT_MS) continue;
       this.#options.logger.warn('too many replaced workers still have connections; ending the oldest');
-      for (const [pid] of oldest) if (this.#workers.delete(pid)) signal(pid, 'SIGTERM');
+      for (const pid of oldestPids) if (this.#workers.delete(pid)) signal(pid, 'SIGTERM');
     }
   }
 
@@ -260,7 +277,7 @@ export class ProxyProcess implements AsyncDisposable {
       await systemClock.sleep(5, { signal: timeout });
   }
 
-  /** Synchronous, because the built-in proxy has all requests meanwhile, and each file would wait for its busy event loop. */
+  /** Synchronous, because each file would otherwise wait for the event loop, which the built-in proxy may keep busy. */
   #write(files: Files): void {
     // nginx's workers open certificates. The name of a certificate is secret, because it is a hash of the key.
     for (const [name, content] of Object.entries(files)) {
@@ -273,6 +290,8 @@ export class ProxyProcess implements AsyncDisposable {
   }
 
   #start(): void {
+    // A master that was killed has left it, and nginx cannot bind it again.
+    rmSync(join(this.dir, WRITE_SOCKET), { force: true });
     const { program, dialect, onExit } = this.#options;
     const master = spawnGuarded([program, ...dialect.runArgs], { cwd: this.dir, ending: 'kill-group' });
     this.#master = master;

@@ -74,10 +74,12 @@ export class IngressProxy {
     const exchange = new Exchange({ request, response, upgrade, pools, publicPort });
     // Read the client address early; it is unavailable after the connection closes.
     const client = clientAddress(request);
+    const { isBackup = false } = listenerOf(request);
     let route: Route | undefined;
     response.on('error', () => exchange.abort());
     response.once('close', () => {
       exchange.close();
+      if (isBackup) return;
       const { method, url } = request;
       const { isComplete: isWhole, elapsedMs: ms } = exchange;
       this.record({
@@ -95,7 +97,7 @@ export class IngressProxy {
       const attributes = this.#attributesOf(request);
       route = this.#options.routing.match(attributes);
       if (route === undefined) throw new ProxyError(404, 'no Ingress or HTTPRoute matches this host and path');
-      const decided = this.#filters.apply(route, { request: attributes, response, client });
+      const decided = this.#filters.apply(route, { request: attributes, response, client: isBackup ? '' : client });
       const target = decided instanceof Promise ? await decided : decided;
       if (target === undefined) return;
       route = target.route;

@@ -28,6 +28,11 @@ export function hostOf({ headers }: ClientRequest): string {
 interface Arrival {
   readonly port: number | undefined;
   readonly isEncrypted: boolean;
+  /**
+   * Whether the proxy has found no live endpoint for a native host. It logs such a request itself. Any local program can send one, so its
+   * client address satisfies no access rule.
+   */
+  readonly isBackup?: boolean;
 }
 
 const relayed = new WeakMap<ClientRequest, Arrival>();

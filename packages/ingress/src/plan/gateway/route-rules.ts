@@ -2,7 +2,7 @@
 import { keyOf, namespaceOf, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
 import { normalizePath } from '../model/normal-url.ts';
-import type { Route } from '../model/route.ts';
+import { proxyChoiceOf, type Route } from '../model/route.ts';
 import { yes, type Finding } from './finding.ts';
 import type { BackendRef, GRPCRouteMatch, GatewayRoute, HTTPRouteMatch, RouteKind, RouteRule } from './objects.ts';
 import { backendProblem, type Referents } from './references.ts';
@@ -67,7 +67,7 @@ export const routeKey = ({ kind, route }: KindedRoute): string => `${kind} ${key
 export function compileRoute(source: KindedRoute, referents: Referents): CompiledRoute {
   const { kind, route } = source;
   const namespace = namespaceOf(route);
-  const unserved: Route = { ingress: routeKey(source), backend: undefined };
+  const unserved: Route = { ingress: routeKey(source), ...proxyChoiceOf(route), backend: undefined };
   const rules: Rule[] = [];
   const problems: string[] = [];
   let unresolved: Finding | undefined;

@@ -4,6 +4,7 @@ import { encodePath, normalizeHost, normalizePath } from '../model/normal-url.ts
 import type { Protection } from '../model/protection.ts';
 import {
   byAge,
+  proxyChoiceOf,
   type CanaryRule,
   type CookieAffinity,
   type HeaderFilter,
@@ -247,6 +248,7 @@ function routeOf(source: IngressRules, rule: IngressRule, { hasTls }: { readonly
   };
   return {
     ingress: source.key,
+    ...proxyChoiceOf(source.object),
     backend,
     filters: requiresHttps || (path ?? upstreamHost ?? requestHeaders[0] ?? cors) !== undefined ? filters : undefined,
     transport,

@@ -38,6 +38,8 @@ export interface Route {
   readonly backend: Backend | undefined;
   readonly filters?: RouteFilters | undefined;
   readonly transport?: Transport | undefined;
+  /** Whether its host passes through nginx or HAProxy to the built-in proxy, at the user's request. */
+  readonly needsBuiltInProxy?: boolean | undefined;
   /** If set, the request gets this error. */
   readonly refusal?: { readonly status: number; readonly message: string };
   /** A request must satisfy all of these. */
@@ -140,6 +142,12 @@ export interface Cors {
   /** The other `Access-Control-*` response headers, by lowercase name. */
   readonly headers: Readonly<Record<string, string>>;
 }
+
+export const PROXY_ANNOTATION = 'naru.dev/ingress-proxy';
+
+/** The part of a route that the annotation of an Ingress or HTTPRoute sets. */
+export const proxyChoiceOf = ({ metadata }: KubeObject): Pick<Route, 'needsBuiltInProxy'> =>
+  metadata.annotations?.[PROXY_ANNOTATION] === 'built-in' ? { needsBuiltInProxy: true } : {};
 
 const sortKey = (object: KubeObject): string => `${object.metadata.creationTimestamp ?? ''} ${keyOf(object)}`;
 
