@@ -1,7 +1,7 @@
-/** The cluster IPs and the EndpointSlices of a Service. */
-import type { EndpointSlice } from './object.ts';
+/** The cluster IPs, the source ranges and the EndpointSlices of a Service. */
+import type { EndpointSlice, Service } from './object.ts';
 import { namespaceOf } from './object-meta.ts';
-import { wellKnownLabels } from './well-known-names.ts';
+import { wellKnownAnnotations, wellKnownLabels } from './well-known-names.ts';
 
 interface ClusterIPs {
   readonly clusterIP?: string | undefined;
@@ -17,6 +17,13 @@ export function isHeadless(spec: ClusterIPs | undefined): boolean {
 export function clusterIPsOf(spec: ClusterIPs | undefined): string[] {
   const { clusterIP = '', clusterIPs = [] } = spec ?? {};
   return (clusterIPs.length > 0 ? clusterIPs : [clusterIP]).filter((ip) => ip !== '' && ip !== 'None');
+}
+
+/** `loadBalancerSourceRanges` or, if that is empty, the ranges in the annotation. They may have spaces around them. */
+export function sourceRangesOf({ spec, metadata }: Pick<Service, 'metadata' | 'spec'>): readonly string[] {
+  const ranges = spec?.loadBalancerSourceRanges ?? [];
+  const annotation = metadata.annotations?.[wellKnownAnnotations.loadBalancerSourceRanges]?.trim() ?? '';
+  return ranges.length > 0 || annotation === '' ? ranges : annotation.split(',');
 }
 
 /** The `NAMESPACE/NAME` key of the Service that an EndpointSlice belongs to. The name is empty if the slice has no such label. */

@@ -32,6 +32,8 @@ export const wellKnownAnnotations = {
   extendedResourceClaim: 'resource.kubernetes.io/extended-resource-claim',
   ingressClass: 'kubernetes.io/ingress.class',
   isDefaultIngressClass: 'ingressclass.kubernetes.io/is-default-class',
+  /** On a Service: the older form of `spec.loadBalancerSourceRanges`. */
+  loadBalancerSourceRanges: 'service.beta.kubernetes.io/load-balancer-source-ranges',
   serviceAccountName: 'kubernetes.io/service-account.name',
   rbacAutoUpdate: 'rbac.authorization.kubernetes.io/autoupdate',
   /** On a Node whose volumes the controller manager attaches and detaches. */

@@ -11,6 +11,7 @@ await using api = await ApiFixture.start(store);
 const servicesIn = (namespace: string): string => `/api/v1/namespaces/${namespace}/services`;
 const slices = (namespace: string): string => `/apis/discovery.k8s.io/v1/namespaces/${namespace}/endpointslices`;
 const [own, other] = [slices('kube-system'), slices('default')];
+const ENDPOINTS = '/api/v1/namespaces/default/endpoints';
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases';
 const API_SERVICES = '/apis/apiregistration.k8s.io/v1/apiservices';
 const CLASSES = '/apis/networking.k8s.io/v1/ingressclasses';
@@ -58,6 +59,9 @@ const writes: Readonly<Record<string, readonly Write[]>> = {
     [true, 'DELETE', `${servicesIn('default')}/g-naru`],
     [true, 'POST', other, slice('new', 'g-naru', GATEWAY)],
     [true, 'DELETE', `${other}/orphan`],
+    [true, 'POST', ENDPOINTS, { metadata: { name: 'g-naru' } }],
+    [false, 'POST', ENDPOINTS, { metadata: { name: 'web' } }],
+    [false, 'PUT', `${ENDPOINTS}/app-naru`, { metadata: { name: 'app-naru' } }],
     [true, 'POST', CLASSES, { metadata: { name: 'a' }, spec: { controller: 'naru.dev/ingress' } }],
     [false, 'POST', CLASSES, { metadata: { name: 'a' }, spec: { controller: 'example.com/other' } }],
     [false, 'DELETE', `${servicesIn('default')}/web`],

@@ -1,5 +1,10 @@
 import {
+  endpoints,
   endpointSlices,
+  isAlreadyExists,
+  keyOf,
+  sourceRangesOf,
+  type Endpoints,
   equalJson,
   isBeingDeleted,
   isControlledBy,
@@ -24,11 +29,15 @@ import {
 import type { GatewayListeners } from './gateway-listeners.ts';
 import type { ProxyInstances } from './instances.ts';
 import {
+  addressOf,
   describeService,
   gatewayKeyOf,
   isOfPredecessor,
   MANAGED_BY,
+  newEndpoints,
   newService,
+  ownedServicesOf,
+  ownEndpoints,
   portsOf,
   serviceNamesOf,
   slicePrefixOf,
@@ -36,11 +45,13 @@ import {
 } from './plan/gateway/gateway-service.ts';
 import type { PlannedGateway } from './plan/gateway/listeners.ts';
 import type { Gateway } from './plan/gateway/objects.ts';
+import { isInternal } from './plan/gateway/restriction.ts';
 import type { OwnAddress } from './plan/gateway/status.ts';
 
 interface GatewayAddressesOptions {
   readonly client: Client;
   readonly informers: InformerFactory;
+  readonly gatewayInformers: InformerFactory;
   readonly listeners: GatewayListeners;
   readonly instances: ProxyInstances;
   /** The IP address at which pods and kube-proxy reach the listeners. */
@@ -48,21 +59,25 @@ interface GatewayAddressesOptions {
 }
 
 /**
- * Gives each Gateway an address: a LoadBalancer Service whose endpoints are the proxies. The leader writes the Service, and each
+ * Gives each Gateway an address: a Service whose endpoints are the proxies. The leader writes the Service and its Endpoints, and each
  * proxy its own EndpointSlice. Touches only Services that a Gateway controls.
  */
 export class GatewayAddresses {
   readonly #options: GatewayAddressesOptions;
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
+  readonly #endpoints: Informer<Endpoints>;
 
   constructor(options: GatewayAddressesOptions) {
     this.#options = options;
     this.#services = options.informers.informer(services);
-    this.#slices = options.informers.informer(endpointSlices);
+    this.#slices = options.informers.informer(endpointSlices, {
+      indexers: { service: (slice) => [serviceKeyOf(slice)] },
+    });
+    this.#endpoints = options.gatewayInformers.informer(endpoints, ownEndpoints);
   }
 
-  /** Reports the key of each Gateway whose Service or EndpointSlice changes. */
+  /** Reports the key of each Gateway whose Service, EndpointSlices or Endpoints change. */
   onChange(listener: (gateway: string, changed: 'service' | 'slice') => void): void {
     const report = (service: Service | undefined, changed: 'service' | 'slice'): void => {
       const key = service && gatewayKeyOf(service);
@@ -78,7 +93,10 @@ export class GatewayAddresses {
       report(this.#services.get(namespace, name), 'slice');
     };
     this.#services.addHandlers({ added: ofService, updated: ofService, deleted: ofService });
-    this.#slices.addHandlers({ updated: ofSlice, deleted: ofSlice });
+    this.#slices.addHandlers({ added: ofSlice, updated: ofSlice, deleted: ofSlice });
+    const ofEndpoints = (object: Stored<Endpoints>): void =>
+      report(this.#services.get(namespaceOf(object), object.metadata.name), 'slice');
+    this.#endpoints.addHandlers({ updated: ofEndpoints, deleted: ofEndpoints });
   }
 
   /** Closes the listeners of a deleted Gateway. The garbage collector deletes its Service. */
@@ -102,23 +120,23 @@ export class GatewayAddresses {
     const { isLeader } = instances;
     const localPorts = await listeners.set(`${namespace}/${gateway.metadata.name}`, ports);
     const names = serviceNamesOf(gateway);
-    const owned = names
-      .flatMap((name) => this.#services.get(namespace, name) ?? [])
-      .filter((each) => isControlledBy(each, gateway));
+    const owned = ownedServicesOf(gateway, this.#services);
+    let [service] = owned;
+    // Deleting the Service of an invalid Gateway would lose its source ranges, and the corrected Gateway would be public.
+    const needsService =
+      ports.length > 0 || (planned !== undefined && service !== undefined && sourceRangesOf(service).length > 0);
     if (!isLeader || !instances.isActive) {
-      const [service] = owned;
-      if (instances.isActive && ports.length > 0 && service !== undefined && !isBeingDeleted(service))
+      if (instances.isActive && needsService && service !== undefined && !isBeingDeleted(service))
         await this.#writeSlice(service, localPorts, signal);
       return undefined;
     }
-    for (const { metadata } of owned.slice(ports.length === 0 ? 0 : 1))
+    for (const { metadata } of owned.slice(needsService ? 1 : 0))
       await unlessGone(
         client.delete(services, metadata.name, { ...options, body: { preconditions: { uid: metadata.uid } } }),
       );
-    if (planned === undefined || ports.length === 0) return undefined;
+    if (planned === undefined || !needsService) return undefined;
     const pending = (message: string): OwnAddress => ({ address: undefined, message });
     if (isBeingDeleted(gateway)) return pending('the Gateway is being deleted');
-    let [service] = owned;
     if (service === undefined) {
       const name = names.find((each) => {
         const holder = this.#services.get(namespace, each);
@@ -129,20 +147,37 @@ export class GatewayAddresses {
         return pending(`waiting for the deletion of Service ${name}, which belongs to a deleted Gateway`);
       const wanted = withGatewayFields(newService(gateway, name, podNetworkAddress), planned);
       service = await client.create(services, wanted, options);
-    } else {
+    } else if (ports.length > 0) {
       const wanted = withGatewayFields(service, planned);
       if (!equalJson(wanted, service)) service = await client.update(services, wanted, options);
     }
     if (isBeingDeleted(service)) return pending(`Service ${service.metadata.name} is being deleted`);
     await this.#writeSlice(service, localPorts, signal);
-    const address = service.status?.loadBalancer?.ingress?.find(({ ip }) => ip !== undefined)?.ip;
+    await this.#writeEndpoints(service, signal);
+    if (ports.length === 0) return undefined;
+    const address = addressOf(service);
     const [requested = address] = planned.requestedAddresses;
-    if (address === undefined || address !== requested)
-      return {
-        address,
-        message: `waiting for the load balancer IP of Service ${service.metadata.name}; see its events`,
-      };
-    return { address, message: describeService(service) };
+    if (address !== undefined && address === requested) return { address, message: describeService(service) };
+    const message = isInternal(gateway)
+      ? 'an internal Gateway cannot choose its address'
+      : `waiting for the load balancer IP of Service ${service.metadata.name}; see its events`;
+    return { address, message };
+  }
+
+  async #writeEndpoints(service: Stored<Service>, signal: AbortSignal): Promise<void> {
+    const { client } = this.#options;
+    const options = { namespace: namespaceOf(service), signal };
+    const wanted = newEndpoints(service, this.#slices.byIndex('service', keyOf(service)));
+    const known = this.#endpoints.get(options.namespace, service.metadata.name);
+    if (known !== undefined && isControlledBy(known, service) && equalJson(known.subsets, wanted.subsets)) return;
+    if (known === undefined)
+      try {
+        await client.create(endpoints, wanted, options);
+        return;
+      } catch (error) {
+        if (!isAlreadyExists(error)) throw error;
+      }
+    await client.update(endpoints, wanted, options);
   }
 
   async #writeSlice(

@@ -1,6 +1,13 @@
 import {
   customResourceDefinitions,
+  endpoints,
   endpointSlices,
+  hostCidrOf,
+  nodes,
+  parseCidr,
+  sourceRangesOf,
+  type Cidr,
+  type Node,
   splitKey,
   equalJson,
   isConditionTrue,
@@ -16,7 +23,7 @@ import {
 import { withoutManagedFields, type Informer, type InformerFactory } from '@naru/client';
 import { tlsSecrets, type SecretCertificates } from './certificates.ts';
 import { planGateways, type GatewayPlan } from './plan/gateway/attachment.ts';
-import type { GatewayPort } from './plan/gateway/gateway-service.ts';
+import { gatewayKeyOf, ownedServicesOf, ownEndpoints, type GatewayPort } from './plan/gateway/gateway-service.ts';
 import { HttpRouteTable } from './plan/gateway/http-route-table.ts';
 import type { Exposure } from './plan/gateway/listeners.ts';
 import {
@@ -29,8 +36,9 @@ import {
   routeResources,
   type RouteKind,
 } from './plan/gateway/objects.ts';
+import { SERVICE_TYPE_ANNOTATION } from './plan/gateway/restriction.ts';
 import { SharedPort } from './plan/gateway/shared-port.ts';
-import type { RequestAttributes, Route } from './plan/model/route.ts';
+import { PROXY_ANNOTATION, type RequestAttributes, type Route } from './plan/model/route.ts';
 
 /** The Gateway API is served once these have CRDs. GRPCRoute's is optional. */
 const requiredResources: readonly Resource[] = [gatewayClasses, gateways, httpRoutes, referenceGrants];
@@ -41,6 +49,9 @@ interface GatewayRoutingOptions {
   readonly gatewayInformers: InformerFactory;
   /** Call `invalidate` when it changes. */
   readonly exposure: () => Exposure;
+  /** The address of the Gateways' sockets. */
+  readonly podNetworkAddress: string | undefined;
+  readonly podCidrs: readonly Cidr[];
   readonly certificates: SecretCertificates;
   readonly random: () => number;
 }
@@ -81,9 +92,15 @@ export class GatewayRouting {
       this.#follow(gatewayInformers.informer(resource as Resource<KubeObject & { spec?: unknown }>), (object) => [
         object.spec,
         object.metadata.generation,
+        [PROXY_ANNOTATION, SERVICE_TYPE_ANNOTATION].map((key) => object.metadata.annotations?.[key] ?? null),
       ]);
     this.#follow(gatewayInformers.informer(namespaces), ({ metadata }) => metadata.labels);
-    this.#follow(informers.informer(services), ({ spec }) => spec?.ports);
+    this.#follow(gatewayInformers.informer(nodes, { transform: withOnlyAddresses }), ({ status }) => status);
+    this.#follow(informers.informer(services), (service) => [
+      service.spec?.ports,
+      gatewayKeyOf(service),
+      sourceRangesOf(service),
+    ]);
     this.#follow(informers.informer(secrets, tlsSecrets), ({ data }) => data);
   }
 
@@ -109,8 +126,11 @@ export class GatewayRouting {
     const { gatewayInformers } = this.#options;
     const look = (): void => {
       if (!requiredResources.every((each) => this.#isDefined(each))) return;
-      for (const resource of [...requiredResources, namespaces, ...(this.#isDefined(grpcRoutes) ? [grpcRoutes] : [])]) {
-        const informer = gatewayInformers.informer(resource);
+      const resources = [...requiredResources, namespaces, nodes, ...(this.#isDefined(grpcRoutes) ? [grpcRoutes] : [])];
+      for (const informer of [
+        ...resources.map((resource) => gatewayInformers.informer(resource)),
+        gatewayInformers.informer(endpoints, ownEndpoints),
+      ]) {
         if (this.#started.has(informer)) continue;
         this.#started.add(informer);
         informer.start(signal);
@@ -205,6 +225,17 @@ export class GatewayRouting {
     return this.#computed;
   }
 
+  /** See `ListenerInput.clusterRanges`. */
+  #clusterRanges(): readonly Cidr[] | undefined {
+    const { gatewayInformers, podNetworkAddress, podCidrs } = this.#options;
+    const addresses = gatewayInformers
+      .informer(nodes)
+      .list()
+      .flatMap(({ status }) => (status?.addresses ?? []).map(({ address }) => address));
+    if (podNetworkAddress === undefined || !addresses.includes(podNetworkAddress)) return undefined;
+    return [...podCidrs, ...addresses.flatMap((each) => parseCidr(hostCidrOf(each)) ?? [])];
+  }
+
   #compute(): Computed {
     const { gatewayInformers, informers, exposure, random } = this.#options;
     const serviceCache = informers.informer(services);
@@ -214,6 +245,8 @@ export class GatewayRouting {
     const plan = planGateways({
       ...exposure(),
       routeKinds,
+      serviceOf: (gateway) => ownedServicesOf(gateway, serviceCache)[0],
+      clusterRanges: this.#clusterRanges(),
       classes: gatewayInformers.informer(gatewayClasses).list(),
       gateways: gatewayInformers.informer(gateways).list(),
       routes: routeKinds.flatMap((kind) =>
@@ -246,4 +279,9 @@ function withoutSchemas(definition: CustomResourceDefinition): CustomResourceDef
   const { spec } = definition;
   const versions = spec.versions.map(({ name, served, storage }) => ({ name, served, storage }));
   return { ...withoutManagedFields(definition), spec: { ...spec, versions } };
+}
+
+function withOnlyAddresses(node: Node): Node {
+  const { apiVersion, kind, metadata } = withoutManagedFields(node);
+  return { apiVersion, kind, metadata, status: { addresses: node.status?.addresses ?? [] } };
 }

@@ -147,6 +147,8 @@ export async function start(options: IngressOptions, environment: Environment): 
       sharedAddresses: [...sharedAddresses, ...(instances?.details ?? []).flatMap(({ shared }) => shared)],
       hasOwnAddresses: podNetworkAddress !== undefined,
     }),
+    podNetworkAddress,
+    podCidrs: options.podCidrs ?? [],
     certificates,
     random,
   });
@@ -293,7 +295,14 @@ export async function start(options: IngressOptions, environment: Environment): 
     const addresses =
       sockets === undefined || podNetworkAddress === undefined
         ? undefined
-        : new GatewayAddresses({ client, informers, instances, listeners: sockets, podNetworkAddress });
+        : new GatewayAddresses({
+            client,
+            informers,
+            gatewayInformers,
+            instances,
+            listeners: sockets,
+            podNetworkAddress,
+          });
     const ofGateways = { client, gatewayInformers, routing: gateways, addresses, instances, logger, clock, registry };
     const controller = new GatewayController({ ...ofGateways, gatewayClass: ingressClass });
     controllers.push(cleanup.use(writer), cleanup.use(controller));

@@ -2,9 +2,11 @@
 import type { ServerResponse } from 'node:http';
 import {
   customResourceDefinitions,
+  endpoints,
   endpointSlices,
   ingressClasses,
   ingresses,
+  nodes,
   secrets,
   services,
   type Resource,
@@ -281,6 +283,86 @@ await t.test("the Service follows the Gateway's spec, and keeps the settings of 
     [service.metadata.labels?.['team'], service.metadata.annotations?.['note'], service.spec?.ports?.length],
     [undefined, undefined, 1],
   );
+});
+
+await t.test("a Gateway's Service has an Endpoints object, which is restored and not mirrored", async (t) => {
+  const namespace = 'legacy';
+  await newGateway(namespace);
+  const [ip, port] = (await endpointOf(namespace)).split(':');
+  for (const step of ['created', 'restored']) {
+    const { metadata, subsets } = await eventually(
+      async () =>
+        (await client.list(endpoints, { namespace })).items.find((each) => each.subsets !== undefined) ?? false,
+    );
+    t.same(subsets, [{ addresses: [{ ip }], ports: [{ name: 'http-80', port: Number(port), protocol: 'TCP' }] }], step);
+    t.match(metadata, {
+      name: 'web-naru',
+      labels: { 'endpointslice.kubernetes.io/skip-mirror': 'true' },
+      ownerReferences: [{ kind: 'Service', name: 'web-naru' }],
+    });
+    await client.delete(endpoints, 'web-naru', { namespace });
+  }
+});
+
+const servedAt = async (target: string, host: string, outcome: string | number): Promise<boolean> =>
+  await eventually(async () => (await ask(target, { host })).outcome === outcome);
+
+await t.test('an internal Gateway has a cluster IP, and is not served on the shared port', async (t) => {
+  const [namespace, host] = ['internal', 'internal.test'];
+  const annotate = async (type: string): Promise<unknown> => {
+    const metadata = { annotations: { 'naru.dev/service-type': type } };
+    return await client.patch(gateways, 'web', 'merge', { metadata }, { namespace });
+  };
+  await newGateway(namespace);
+  await newRoute(namespace, 'all', { hostnames: [host], rules: [ruleTo('a')] });
+  await servedAt(sharedPort(), host, 'a');
+  await annotate('ClusterIP');
+  await servedAt(sharedPort(), host, 404);
+  await eventually(async () => (await serviceOf(namespace)).spec?.type === 'ClusterIP');
+  await client.patch(services, 'web-naru', 'merge', { spec: { clusterIP: '10.96.0.9' } }, { namespace });
+  t.same((await programmed(namespace, 'Programmed'))?.addresses, [{ type: 'IPAddress', value: '10.96.0.9' }]);
+  t.equal((await ask(await endpointOf(namespace), { host })).outcome, 'a');
+  await annotate('internal');
+  await programmed(namespace, 'Invalid', /must be ClusterIP or LoadBalancer/u);
+  t.equal((await ask(sharedPort(), { host })).outcome, 404);
+});
+
+await t.test("the shared port does not bypass the source ranges of a Gateway's Service", async (t) => {
+  const annotations = { 'service.beta.kubernetes.io/load-balancer-source-ranges': '127.0.9.0/24' };
+  const patches = {
+    field: { spec: { loadBalancerSourceRanges: ['127.0.9.0/24'] } },
+    note: { metadata: { annotations } },
+  };
+  for (const [namespace, patch] of Object.entries(patches)) {
+    const host = `${namespace}.test`;
+    await newGateway(namespace);
+    await newRoute(namespace, 'all', { hostnames: [host], rules: [ruleTo('a')] });
+    await endpointOf(namespace);
+    await client.patch(services, 'web-naru', 'merge', patch, { namespace });
+    await servedAt(sharedPort(), host, 404);
+    await changeGateway(namespace, { listeners: [{ ...http, protocol: 'UDP' }] });
+    await programmed(namespace, 'Invalid');
+    await changeGateway(namespace, { listeners: [http] });
+    await programmed(namespace, 'AddressNotAssigned');
+    await servedAt(await endpointOf(namespace), host, 'a');
+    t.equal((await ask(sharedPort(), { host })).outcome, 404, 'the ranges outlast an invalid spec');
+  }
+  await newGateway('copied', { infrastructure: { annotations }, addresses: [{ value: '127.0.0.1' }] });
+  await newRoute('copied', 'all', { hostnames: ['copied.test'], rules: [ruleTo('a')] });
+  t.match((await programmed('copied', 'Invalid'))?.listeners?.[0]?.conditions?.[0], { reason: 'PortUnavailable' });
+  t.equal((await ask(sharedPort(), { host: 'copied.test' })).outcome, 404);
+});
+
+await t.test("on a node's address, a restricted Gateway's socket admits only the cluster and the ranges", async (t) => {
+  const addresses = ['127.0.0.1', '127.0.0.2'].map((address) => ({ type: 'InternalIP', address }));
+  await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'host' }, status: { addresses } });
+  const outcomeOf = async (namespace: string, from: string): Promise<unknown> =>
+    (await ask(await endpointOf(namespace), { host: `${namespace}.test`, from })).outcome;
+  await eventually(async () => (await outcomeOf('field', '127.0.8.1')) === 403);
+  t.equal(await outcomeOf('field', '127.0.9.1'), 'a');
+  t.equal(await outcomeOf('field', '127.0.0.2'), 'a');
+  t.equal(await outcomeOf('one', '127.0.8.1'), 'a');
+  await client.delete(nodes, 'host');
 });
 
 function refuse(response: ServerResponse, code: number, message: string): true {

@@ -95,6 +95,8 @@ export interface Question {
   readonly headers?: Readonly<Record<string, string>>;
   /** Use TLS, and require this certificate. */
   readonly ca?: string;
+  /** The client's address. */
+  readonly from?: string;
 }
 
 export interface Answer {
@@ -107,8 +109,11 @@ export interface Answer {
 
 /** @param target HOST:PORT */
 export async function ask(target: string, question: Question = {}): Promise<Answer> {
-  const { host = 'any.test', path = '/', headers, ca } = question;
-  const dispatcher = new Agent(ca === undefined ? {} : { connect: { ca, servername: host } });
+  const { host = 'any.test', path = '/', headers, ca, from } = question;
+  const dispatcher = new Agent({
+    ...(ca === undefined ? {} : { connect: { ca, servername: host } }),
+    ...(from === undefined ? {} : { localAddress: from }),
+  });
   try {
     const url = `${ca === undefined ? 'http' : 'https'}://${target}${path}`;
     const response = await request(url, { headers: { host, ...headers }, dispatcher });

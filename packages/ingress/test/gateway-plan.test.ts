@@ -48,6 +48,8 @@ function plan(routes: readonly KindedRoute[], change: Partial<GatewayInput> = {}
     ports: { HTTP: [80, 6448], HTTPS: [443, 6449] },
     sharedAddresses: ['127.0.0.1'],
     hasOwnAddresses: true,
+    serviceOf: () => undefined,
+    clusterRanges: undefined,
     labelsOf: () => ({}),
     grantsIn: () => [],
     hasCertificate: () => true,

@@ -44,6 +44,7 @@ type Check = (addon: Addon, attributes: AdmissionAttributes, store: StoredObject
 const checks: ReadonlyMap<string, Check> = new Map<string, Check>([
   ['services.', ownsService],
   ['endpointslices.discovery.k8s.io', ownsSlice],
+  ['endpoints.', (addon, write, store) => namesGatewayService(addon, { ...write, name: objectNameOf(write) }, store)],
   ['leases.coordination.k8s.io', (addon, write) => isOwnName(addon, write.namespace, objectNameOf(write))],
   ['apiservices.apiregistration.k8s.io', (_addon, write) => objectNameOf(write) === metrics.apiService],
   ['ingressclasses.networking.k8s.io', (_addon, write) => specField(write, 'controller') === ingress.controller],
@@ -97,6 +98,13 @@ async function ownsSlice(addon: Addon, attributes: AdmissionAttributes, store: S
   // An add-on repairs its slice after a user has removed labels from it.
   const isUnclaimed = (slice: KubeObject): boolean => managerOf(slice) === '' && [name, ''].includes(serviceOf(slice));
   if (!isManaged(object) || (oldObject !== undefined && !isManaged(oldObject) && !isUnclaimed(oldObject))) return false;
-  if (isOwnName(addon, namespace, name)) return true;
+  return isOwnName(addon, namespace, name) || (await namesGatewayService(addon, { namespace, name }, store));
+}
+
+async function namesGatewayService(
+  addon: Addon,
+  { namespace, name }: { readonly namespace: string; readonly name: string },
+  store: StoredObjects,
+): Promise<boolean> {
   return gatewayServiceName.test(name) && isGatewayService(addon, await store.getConsistent(services, namespace, name));
 }

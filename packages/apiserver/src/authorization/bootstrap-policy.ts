@@ -254,6 +254,9 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
       // The ingress has a Service with EndpointSlices, and so does each Gateway, in its own namespace.
       rule('create update delete', 'core', 'services'),
       rule('create update delete', 'discovery.k8s.io', 'endpointslices'),
+      rule('create list update watch', 'core', 'endpoints'),
+      // A restricted Gateway admits connections from the nodes.
+      rule('list watch', 'core', 'nodes'),
     ],
   },
   'system:dashboard': {

@@ -1,5 +1,5 @@
 /** Parses the addresses and ports of a Service into checked values. Invalid ones are reported and left out. */
-import { clusterIPsOf, familyOf, findOfFamily, type Service } from '@naru/api';
+import { clusterIPsOf, familyOf, findOfFamily, sourceRangesOf, type Service } from '@naru/api';
 import {
   checkedPort,
   checkedProtocol,
@@ -11,7 +11,6 @@ import {
   type Protocol,
 } from './checked-values.ts';
 
-const SOURCE_RANGES_ANNOTATION = 'service.beta.kubernetes.io/load-balancer-source-ranges';
 /** Upstream's default and maximum for sessionAffinity ClientIP. */
 const AFFINITY_SECONDS = { default: 10_800, max: 86_400 } as const;
 const VALUE_LENGTH_MAX = 80;
@@ -66,7 +65,7 @@ export function checkService(service: Service, report: Report = () => undefined)
     (each) => !clusterIPs.includes(each),
   );
   const taken = new Set([...clusterIPs, ...loadBalancerIPs]);
-  const ranges = (isBalanced ? sourceRangeTexts(service) : []).map(
+  const ranges = (isBalanced ? sourceRangesOf(service) : []).map(
     (text) => checkedRange(text) ?? invalid(report, 'load balancer source range', text, 'must be a CIDR'),
   );
   const hasHealthCheck = isBalanced && spec.externalTrafficPolicy === 'Local';
@@ -85,13 +84,6 @@ export function checkService(service: Service, report: Report = () => undefined)
 }
 
 type Spec = NonNullable<Service['spec']>;
-
-/** `loadBalancerSourceRanges` or, if that is empty, the annotation. */
-function sourceRangeTexts({ spec, metadata }: Service): readonly string[] {
-  const ranges = spec?.loadBalancerSourceRanges ?? [];
-  const annotation = metadata.annotations?.[SOURCE_RANGES_ANNOTATION]?.trim() ?? '';
-  return ranges.length > 0 || annotation === '' ? ranges : annotation.split(',');
-}
 
 function optionalPort(field: string, number: number | undefined, report: Report): Port | 0 {
   if (number === undefined || number === 0) return 0;

@@ -1,20 +1,29 @@
-/** The LoadBalancer Service that gives a Gateway its address. */
+/** The Service that gives a Gateway its address, and its Endpoints. */
 import {
   addonNames,
   controllerOf,
   familyOf,
   isControlledBy,
   isDns1035Label,
+  keyOf,
   namespaceOf,
   newControllerRef,
+  services,
+  wellKnownLabels,
+  type Endpoints,
+  type EndpointSlice,
   type Service,
   type Stored,
 } from '@naru/api';
 import type { PlannedGateway } from './listeners.ts';
 import { GATEWAY_GROUP, gateways, type Gateway } from './objects.ts';
+import { isInternal } from './restriction.ts';
 
 /** The managed-by label value that keeps the cluster's EndpointSlice controllers away from these slices. */
 export const MANAGED_BY = addonNames.gateway.managedBy;
+const MANAGED_BY_LABEL = 'app.kubernetes.io/managed-by';
+/** Informer options that select the Endpoints of Gateways. */
+export const ownEndpoints = { labelSelector: `${MANAGED_BY_LABEL}=${MANAGED_BY}` };
 const GATEWAY_NAME_LABEL = `${GATEWAY_GROUP}/gateway-name`;
 /** Lists the keys that were copied from `spec.infrastructure`, so that they can be removed again. */
 const COPIED_KEYS_ANNOTATION = 'naru.dev/infrastructure-keys';
@@ -49,6 +58,15 @@ export function serviceNamesOf(gateway: Stored<Gateway>): readonly string[] {
   return names.filter((each) => isDns1035Label(each).length === 0);
 }
 
+/** The Services that a Gateway controls; the first is the one in use. */
+export const ownedServicesOf = (
+  gateway: Stored<Gateway>,
+  cache: { get(namespace: string, name: string): Stored<Service> | undefined },
+): readonly Stored<Service>[] =>
+  serviceNamesOf(gateway)
+    .flatMap((name) => cache.get(namespaceOf(gateway), name) ?? [])
+    .filter((each) => isControlledBy(each, gateway));
+
 export const slicePrefixOf = (service: Stored<Service>): string => `${service.metadata.name}-${uidSuffix(service)}`;
 
 const uidSuffix = ({ metadata }: Stored): string => metadata.uid.replaceAll(/[^a-z\d]/gu, '').slice(-8);
@@ -76,9 +94,13 @@ export function newService(gateway: Gateway, name: string, proxyAddress: string)
   };
 }
 
-/** Sets the fields that the Gateway determines. Others, such as node ports and `loadBalancerSourceRanges`, are kept. */
+/**
+ * Sets the fields that the Gateway determines. Others, such as node ports, are kept; the API server drops those that a new type
+ * does not have.
+ */
 export function withGatewayFields<T extends Service>(service: T, planned: PlannedGateway): T {
-  const { metadata, spec: { selector: _selector, loadBalancerIP: _address, ...spec } = {} } = service;
+  const { metadata, spec: { selector: _selector, loadBalancerIP: _address, loadBalancerSourceRanges, ...spec } = {} } =
+    service;
   const { name } = planned.gateway.metadata;
   const { labels = {}, annotations = {} } = planned.gateway.spec.infrastructure ?? {};
   const [loadBalancerIP] = planned.requestedAddresses;
@@ -97,14 +119,19 @@ export function withGatewayFields<T extends Service>(service: T, planned: Planne
         ...kept(metadata.labels),
         ...labels,
         ...(name.length <= LABEL_LENGTH_MAX ? { [GATEWAY_NAME_LABEL]: name } : {}),
-        'app.kubernetes.io/managed-by': MANAGED_BY,
+        [MANAGED_BY_LABEL]: MANAGED_BY,
       },
       annotations: { ...kept(metadata.annotations), ...annotations, [COPIED_KEYS_ANNOTATION]: copied.join(',') },
     },
     spec: {
       ...spec,
-      ...(loadBalancerIP === undefined ? {} : { loadBalancerIP }),
-      type: 'LoadBalancer',
+      ...(isInternal(planned.gateway)
+        ? { type: 'ClusterIP' }
+        : {
+            type: 'LoadBalancer',
+            ...(loadBalancerIP === undefined ? {} : { loadBalancerIP }),
+            ...(loadBalancerSourceRanges && { loadBalancerSourceRanges }),
+          }),
       ports: portsOf(planned).map((each) => ({
         ...spec.ports?.find(({ port }) => port === each.port),
         name: each.name,
@@ -114,6 +141,32 @@ export function withGatewayFields<T extends Service>(service: T, planned: Planne
     },
   };
 }
+
+/** The proxies' slices as an Endpoints object, which clients such as Knative still read. */
+export function newEndpoints(service: Stored<Service>, slices: readonly EndpointSlice[]): Endpoints {
+  const { name } = service.metadata;
+  const subsets = slices
+    .filter(
+      ({ metadata, ports }) =>
+        metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] === MANAGED_BY && ports?.length,
+    )
+    .toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
+    .map(({ endpoints, ports }) => ({
+      addresses: (endpoints ?? []).flatMap(({ addresses }) => addresses.map((ip) => ({ ip }))),
+      ports: (ports ?? []).map(({ name: portName = '', port = 0 }) => ({ name: portName, port, protocol: 'TCP' })),
+    }));
+  const labels = { [MANAGED_BY_LABEL]: MANAGED_BY, [wellKnownLabels.skipMirror]: 'true' };
+  const ownerReferences = [newControllerRef(service, services)];
+  return {
+    apiVersion: 'v1',
+    kind: 'Endpoints',
+    metadata: { name, namespace: namespaceOf(service), labels, ownerReferences },
+    ...(subsets.length === 0 ? {} : { subsets }),
+  };
+}
+
+export const addressOf = ({ spec, status }: Service): string | undefined =>
+  spec?.type === 'ClusterIP' ? spec.clusterIP : status?.loadBalancer?.ingress?.find(({ ip }) => ip !== undefined)?.ip;
 
 /** The message of a programmed Gateway. Node ports also work where a port below 1024 cannot be bound. */
 export function describeService({ metadata, spec }: Service): string {

@@ -1,5 +1,6 @@
 /** Matches requests against the routes of one Gateway. */
 import { normalizeHost, normalizePath } from '../model/normal-url.ts';
+import type { Protection } from '../model/protection.ts';
 import type { RequestAttributes, Route } from '../model/route.ts';
 import { hostPatterns, specificity } from './hostnames.ts';
 import type { ListenerPlan } from './listeners.ts';
@@ -25,7 +26,7 @@ export class HttpRouteTable {
   /** @param random returns a number in [0, 1), for weighted backend selection */
   constructor(listeners: readonly ListenerPlan[], random: () => number) {
     this.#random = random;
-    for (const { listener, secret, attachments } of listeners) {
+    for (const { listener, secret, protection, attachments } of listeners) {
       const { hostname = '' } = listener;
       const entry = this.#listeners.get(hostname) ?? { secret, rules: new Map<string, RankedRule[]>() };
       this.#listeners.set(hostname, entry);
@@ -33,7 +34,7 @@ export class HttpRouteTable {
         for (const { own, common } of hostnames) {
           const list = entry.rules.get(common) ?? [];
           entry.rules.set(common, list);
-          for (const rule of rules) list.push({ ...rule, hostRank: specificity(own) });
+          for (const rule of rules) list.push({ ...withProtection(rule, protection), hostRank: specificity(own) });
         }
     }
     for (const { rules } of this.#listeners.values()) for (const list of rules.values()) list.sort(byPrecedence);
@@ -93,6 +94,12 @@ export class HttpRouteTable {
     let rest = this.#random() * total;
     return targets.find(({ weight }) => (rest -= weight) < 0)?.route ?? targets[0]?.route;
   }
+}
+
+function withProtection(rule: Rule, protection: Protection | undefined): Rule {
+  if (protection === undefined) return rule;
+  const targets = rule.targets.map(({ route, weight }) => ({ route: { ...route, protections: [protection] }, weight }));
+  return { ...rule, targets };
 }
 
 function byPrecedence(a: RankedRule, b: RankedRule): number {

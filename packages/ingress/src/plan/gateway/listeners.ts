@@ -1,9 +1,11 @@
 /** Decides which listeners of a Gateway are served, and where. */
-import { formatIp, isValidPortNum, parseIp, type Stored } from '@naru/api';
+import { formatIp, isValidPortNum, parseIp, type Cidr, type Service, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
+import type { Protection } from '../model/protection.ts';
 import { no, yes, type Finding } from './finding.ts';
 import { GATEWAY_GROUP, type Gateway, type Listener, type RouteKind } from './objects.ts';
 import { findCertificate, type Referents } from './references.ts';
+import { admittedRangesOf, SERVICE_TYPE_ANNOTATION, serviceTypeOf } from './restriction.ts';
 import type { Attachment } from './route-rules.ts';
 
 /** Where this proxy can serve listeners. */
@@ -19,6 +21,13 @@ export interface Exposure {
 export interface ListenerInput extends Referents, Exposure {
   /** The route kinds whose CRDs are installed. */
   readonly routeKinds: readonly RouteKind[];
+  /** The Service that a Gateway controls. */
+  readonly serviceOf: (gateway: Stored<Gateway>) => Service | undefined;
+  /**
+   * The addresses of pods and nodes. Set only if the proxy listens on a node's address, where other machines can connect to a
+   * Gateway's socket without passing its Service.
+   */
+  readonly clusterRanges: readonly Cidr[] | undefined;
 }
 
 export interface ListenerPlan {
@@ -30,6 +39,8 @@ export interface ListenerPlan {
   readonly isShared: boolean;
   /** Whether the listener has a port on the Gateway's own address. It keeps that port while its certificate is missing. */
   readonly isDedicated: boolean;
+  /** Applies to all of the listener's routes. */
+  readonly protection: Protection | undefined;
   /** The listener's TLS Secret, as NAMESPACE/NAME. */
   readonly secret: string | undefined;
   /** By route kind and key, oldest route first. */
@@ -55,7 +66,8 @@ export function planGateway(gateway: Stored<Gateway>, input: ListenerInput): Pla
       .map((ip) => formatIp(ip));
     const hasOwnAddress =
       input.hasOwnAddresses && !requestedAddresses.some((each) => input.sharedAddresses.includes(each));
-    const context = { ...input, gateway, isValid: problem === undefined, hasOwnAddress };
+    const admitted = admittedRangesOf(gateway, input.serviceOf(gateway));
+    const context = { ...input, gateway, isValid: problem === undefined, hasOwnAddress, admitted };
     const listeners = gateway.spec.listeners.map((listener) => planListener(listener, context));
     return { gateway, problem, requestedAddresses, listeners };
   } catch (error) {
@@ -64,7 +76,10 @@ export function planGateway(gateway: Stored<Gateway>, input: ListenerInput): Pla
   }
 }
 
-function gatewayProblem({ spec }: Gateway): Finding | undefined {
+function gatewayProblem(gateway: Gateway): Finding | undefined {
+  const { spec } = gateway;
+  if (!['ClusterIP', 'LoadBalancer'].includes(serviceTypeOf(gateway)))
+    return no('Accepted', 'Invalid', `the annotation ${SERVICE_TYPE_ANNOTATION} must be ClusterIP or LoadBalancer`);
   if (spec.infrastructure?.parametersRef !== undefined)
     return no('Accepted', 'InvalidParameters', 'spec.infrastructure.parametersRef is not supported');
   for (const { type = 'IPAddress', value = '' } of spec.addresses ?? []) {
@@ -80,14 +95,16 @@ interface Context extends ListenerInput {
   readonly gateway: Gateway;
   readonly isValid: boolean;
   readonly hasOwnAddress: boolean;
+  /** See `admittedRangesOf`. */
+  readonly admitted: readonly Cidr[] | undefined;
 }
 
 const isHttp = (protocol: string): protocol is 'HTTP' | 'HTTPS' => protocol === 'HTTP' || protocol === 'HTTPS';
 
 function planListener(listener: Listener, context: Context): ListenerPlan {
-  const { gateway, ports, isValid, hasOwnAddress } = context;
+  const { gateway, ports, isValid, hasOwnAddress, admitted, clusterRanges } = context;
   const { protocol, port } = listener;
-  const isShared = isHttp(protocol) && ports[protocol].includes(port);
+  const isShared = admitted === undefined && isHttp(protocol) && ports[protocol].includes(port);
   // A Service on one of the proxy's own ports could keep the proxy from binding it, because kube-proxy may listen on the same host.
   const isReserved = port !== 80 && port !== 443 && [...ports.HTTP, ...ports.HTTPS].includes(port);
   const canDedicate = hasOwnAddress && !isReserved && isValidPortNum(port).length === 0;
@@ -110,6 +127,7 @@ function planListener(listener: Listener, context: Context): ListenerPlan {
     isServed,
     isShared,
     isDedicated: isAccepted && canDedicate,
+    protection: admitted && clusterRanges && { allow: [...clusterRanges, ...admitted] },
     secret: typeof certificate === 'string' ? certificate : undefined,
     attachments: new Map(),
   };
@@ -128,7 +146,12 @@ function settingsProblem({ protocol, tls, hostname = '' }: Listener, { spec }: G
   return undefined;
 }
 
-function portProblem({ protocol, port }: Listener, { ports, hasOwnAddress }: Context): Finding {
+function portProblem({ protocol, port }: Listener, { ports, hasOwnAddress, admitted }: Context): Finding {
+  if (admitted !== undefined) {
+    const cause = hasOwnAddress ? `port ${port} is invalid or reserved` : 'it has no address of its own';
+    const message = `a Gateway that is internal or has source ranges is not served on the ingress's ports, and ${cause}`;
+    return no('Accepted', 'PortUnavailable', message);
+  }
   const shared = ports[protocol === 'HTTP' ? 'HTTP' : 'HTTPS'].join(' or ');
   const message = hasOwnAddress
     ? `port ${port} is invalid, or the ingress controller uses it for another protocol`

@@ -7,6 +7,7 @@ import {
   isHeadless,
   parseIp,
   pushAll,
+  wellKnownAnnotations,
   type FieldError,
   type Service,
   type ServicePort,
@@ -37,7 +38,7 @@ type ServiceSpec = NonNullable<Service['spec']>;
 
 const CLIENT_IP_TIMEOUT_SECONDS_MAX = 86_400;
 const KUBELET_PORT = 10_250;
-const sourceRangesAnnotation = 'service.beta.kubernetes.io/load-balancer-source-ranges';
+const sourceRangesAnnotation = wellKnownAnnotations.loadBalancerSourceRanges;
 const protocols = ['SCTP', 'TCP', 'UDP'];
 const serviceTypes = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
 const trafficDistributions = ['PreferClose', 'PreferSameZone', 'PreferSameNode'];
