@@ -21,10 +21,10 @@ import type { GatewayRouting } from './gateway-routing.ts';
 import { isOwn } from './plan/ingress/ingress-class.ts';
 import { RouteTable } from './plan/ingress/route-table.ts';
 import { normalizeHost } from './plan/model/normal-url.ts';
-import type { BasicAuth } from './plan/model/protection.ts';
+import type { AuthServer, BasicAuth } from './plan/model/protection.ts';
 import type { Backend, RequestAttributes, Route } from './plan/model/route.ts';
-import { endpointsOf, type Endpoints } from './plan/request/endpoints.ts';
-import type { Routing } from './proxy/request-filters.ts';
+import { backendNamed, endpointsOf, type Endpoints } from './plan/request/endpoints.ts';
+import type { Routing } from './proxy/routing.ts';
 
 interface ClusterRoutingOptions {
   readonly informers: InformerFactory;
@@ -47,6 +47,8 @@ export class ClusterRouting implements Routing {
   #hasSynced = false;
   /** Cached endpoints by Service key and port, cleared when the Service or its EndpointSlices change. */
   readonly #endpoints = new Map<string, Map<number | string, Endpoints | undefined>>();
+  /** `ExternalNames` caches its results by these objects. */
+  readonly #authEndpoints = new WeakMap<AuthServer, Endpoints>();
   readonly #options: ClusterRoutingOptions;
 
   constructor(options: ClusterRoutingOptions) {
@@ -132,13 +134,37 @@ export class ClusterRouting implements Routing {
     }
     const [only] = external;
     if (only === undefined || external.length + known.addresses.length > 1) return endpoints;
-    // The proxy does not run in a pod, so its resolver does not know the names of Services.
-    const [, service, namespace] = /^([^.]+)\.([^.]+)\.svc(?:\.cluster\.local)?$/u.exec(only.name) ?? [];
-    if (service === undefined || namespace === undefined) return endpoints;
-    const target = this.#cachedEndpoints({ namespace, service, port: only.port });
+    const named = backendNamed(only);
+    if (named === undefined) return endpoints;
+    const target = this.#cachedEndpoints(named);
     if (target === undefined || target.external !== undefined)
       return { ...known, problem: `${only.name}:${only.port} is not the port of a Service with endpoints` };
     return known.protocol === 'http' ? target : { ...target, protocol: known.protocol };
+  }
+
+  async authEndpoints(server: AuthServer): Promise<Endpoints> {
+    const endpoints = this.unresolvedAuthEndpoints(server);
+    return (endpoints.external && (await this.#options.externalNames?.resolve(endpoints))) ?? endpoints;
+  }
+
+  /** The endpoints of the server in an `auth-url`. Any name but a Service's is restricted like that of an ExternalName Service. */
+  unresolvedAuthEndpoints(server: AuthServer): Endpoints {
+    const none: Endpoints = { protocol: 'http', isSticky: false, addresses: [] };
+    const backend = backendNamed(server);
+    if (backend !== undefined)
+      return (
+        this.unresolvedEndpoints(backend) ?? {
+          ...none,
+          problem: `${server.name}:${server.port} is not the port of a Service`,
+        }
+      );
+    if (this.#options.externalNames === undefined) {
+      const problem = `${server.name} is neither NAME.NAMESPACE.svc nor a host of this Ingress, so it needs the ingress flag --enable-external-name-services`;
+      return { ...none, problem };
+    }
+    const endpoints = this.#authEndpoints.get(server) ?? { ...none, external: [server] };
+    this.#authEndpoints.set(server, endpoints);
+    return endpoints;
   }
 
   async authenticate(rule: BasicAuth, authorization: string): Promise<Authentication> {

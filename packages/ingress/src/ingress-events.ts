@@ -109,10 +109,11 @@ export class IngressEvents implements AsyncDisposable {
     return [...unserved, ...served];
   }
 
-  /** The problems of the Secret and the Services that an Ingress refers to. */
+  /** The problems of the Secret, the authentication server and the Services that an Ingress refers to. */
   #referenceWarnings({ settings, rules }: IngressRules): Warning[] {
     const { routing, authenticator } = this.#options;
-    const { basicAuth } = settings.protection ?? {};
+    const { basicAuth, externalAuth } = settings.protection ?? {};
+    const ofServer = externalAuth?.server && routing.unresolvedAuthEndpoints(externalAuth.server).problem;
     const ofSecret = basicAuth && authenticator.problemOf(basicAuth);
     const ofServices = rules.flatMap(({ backend }) => {
       const problem = backend && routing.unresolvedEndpoints(backend)?.problem;
@@ -120,6 +121,7 @@ export class IngressEvents implements AsyncDisposable {
     });
     return [
       ...(ofSecret === undefined ? [] : [{ reason: 'InvalidAuthSecret', message: ofSecret } as const]),
+      ...(ofServer === undefined ? [] : [{ reason: 'InvalidAuthURL', message: `auth-url: ${ofServer}` } as const]),
       ...[...new Set(ofServices)].slice(0, 3).map((message) => ({ reason: 'InvalidEndpoints', message }) as const),
     ];
   }

@@ -48,7 +48,7 @@ import { EndpointPools } from './proxy/endpoint-pools.ts';
 import { IngressProxy } from './proxy/ingress-proxy.ts';
 import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import { openListener, type Listener } from './proxy/listener.ts';
-import type { Routing } from './proxy/request-filters.ts';
+import type { Routing } from './proxy/routing.ts';
 import { gatewaySite, sharedSite } from './sites.ts';
 import { FIELD_MANAGER, StatusWriter, withOwnStatusFields } from './status-writer.ts';
 

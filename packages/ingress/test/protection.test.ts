@@ -151,7 +151,14 @@ await t.test('satisfy decides whether an address and a password are both require
 await t.test('protection that cannot be applied means 503 and an event', async (t) => {
   const cases: readonly Record<string, string>[] = [
     ...[
-      { 'auth-url': 'https://login.invalid/check' },
+      { 'auth-url': 'https://login.$host/check' },
+      { 'auth-url': 'https://login.invalid$request_uri' },
+      { 'auth-url': 'https://login.invalid/$cookie_name' },
+      { 'auth-url': 'ftp://login.invalid/' },
+      { 'auth-url': '' },
+      { 'auth-url': 'http://app.default.svc/', 'auth-response-headers': 'x-user x-email' },
+      { 'auth-url': 'http://app.default.svc/', 'auth-snippet': 'return 403;' },
+      { 'auth-signin': 'https://login.invalid/' },
       { 'auth-tls-secret': 'default/ca' },
       { 'configuration-snippet': 'deny all;' },
       { 'server-snippet': 'deny all;' },
@@ -191,7 +198,8 @@ await t.test('protection that cannot be applied means 503 and an event', async (
 const kinds = [
   ['password', basic('users'), 401],
   ['range', { 'whitelist-source-range': '198.51.100.0/24' }, 403],
-  ['unsupported', { 'auth-url': 'https://login.invalid/check' }, 503],
+  ['server', { 'auth-url': 'https://login.invalid/check' }, 503],
+  ['unsupported', { 'auth-tls-secret': 'default/ca' }, 503],
 ] as const;
 
 for (const [kind, protection, refusal] of kinds)

@@ -14,7 +14,7 @@ import { ConnectionLimit } from '../src/proxy/connection-limit.ts';
 import { EndpointPools, type EndpointPoolsOptions } from '../src/proxy/endpoint-pools.ts';
 import { IngressProxy } from '../src/proxy/ingress-proxy.ts';
 import { openListener } from '../src/proxy/listener.ts';
-import type { Routing } from '../src/proxy/request-filters.ts';
+import type { Routing } from '../src/proxy/routing.ts';
 
 export interface TestRoute extends Pick<Route, 'filters' | 'transport'> {
   readonly protocol?: BackendProtocol;

@@ -5,6 +5,7 @@ import type { Test } from '@naru/testkit/tap';
 import { launchBrowser, openPage } from '../browser.ts';
 import type { Installation } from './installation.ts';
 import { issuingAuthority } from './outside-services.ts';
+import { testSignIn } from './sign-in.ts';
 
 const HOST = 'rsa.example';
 /** The password is `pässword:1`. */
@@ -45,6 +46,9 @@ export async function testIngress(t: Test, installation: Installation): Promise<
     t.match(await page.textContent('body'), /^hello from /u);
     t.match(await (await page.reload())?.securityDetails(), { subjectName: HOST, protocol: 'TLS 1.3' });
     t.equal(await page.evaluate("performance.getEntriesByType('navigation')[0].nextHopProtocol"), 'h2');
+    await t.test('and signs in through auth-url', async (t) => {
+      await testSignIn(t, installation, browser, `https://${HOST}:${https}`);
+    });
   });
 
   const get = async (host: string, path: string, flags: string): Promise<string> =>

@@ -3,7 +3,7 @@ import type { NativeProxyName } from '@naru/node';
 import { chooseProxy } from '../../../packages/ingress/test/proxy-under-test.ts';
 
 const files = [
-  ...['server', 'ingress-rules', 'annotations', 'protection', 'gateway', 'tls'].map(
+  ...['server', 'ingress-rules', 'annotations', 'protection', 'external-auth', 'gateway', 'tls'].map(
     (name) => `../../../packages/ingress/test/${name}.test.ts`,
   ),
   '../gateway-conformance.test.ts',

@@ -273,7 +273,7 @@ const timedOut = (): ProxyError => new ProxyError(504, BACKEND_TIMED_OUT);
 const tooLarge = (): ProxyError => new ProxyError(413, 'the request body is too large');
 
 /** The TLS server name for a Host header; empty for an IP address. */
-function serverNameOf(host: string): string {
+export function serverNameOf(host: string): string {
   const name = normalizeHost(host);
   return name.startsWith('[') || isIP(name) !== 0 ? '' : name;
 }

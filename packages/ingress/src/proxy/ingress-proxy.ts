@@ -9,8 +9,9 @@ import type { EndpointPools } from './endpoint-pools.ts';
 import { Exchange } from './exchange.ts';
 import { TRIES_MAX } from './limits.ts';
 import { ProxyError, type ClientResponse } from './proxy-error.ts';
-import { RequestFilters, serviceNameOf, type Routing, type Target } from './request-filters.ts';
+import { RequestFilters, serviceNameOf, type Target } from './request-filters.ts';
 import { clientAddress, hostOf, listenerOf, resolveTarget, type ClientRequest } from './request-target.ts';
+import type { Routing } from './routing.ts';
 import { upgradeOffer } from './upgrade.ts';
 
 interface IngressProxyOptions {
@@ -46,7 +47,7 @@ export class IngressProxy {
 
   constructor(options: IngressProxyOptions) {
     this.#options = options;
-    this.#filters = new RequestFilters(options.routing, options.random);
+    this.#filters = new RequestFilters(options);
   }
 
   readonly request = (request: ClientRequest, response: ClientResponse): void =>

@@ -15,6 +15,8 @@ export const TUNNEL_IDLE_TIMEOUT_MS = 3_600_000;
 /** How long a closed listener waits for its requests in flight. */
 export const DRAIN_TIMEOUT_MS = 15_000;
 export const CONNECT_TIMEOUT_MS = 5000;
+/** How long an authentication server may take for its response. It is shorter than nginx's, so that it ends before a client stalls. */
+export const AUTH_TIMEOUT_MS = 30_000;
 /** Idle timeout of backend connections without a Keep-Alive header. It is shorter than that of most servers. */
 export const BACKEND_IDLE_TIMEOUT_MS = 4000;
 

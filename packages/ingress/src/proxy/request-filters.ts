@@ -1,33 +1,22 @@
 /** Everything that is decided between matching a route and forwarding a request, for Ingresses and Gateway routes alike. */
-import type { Authentication } from '../basic-auth/basic-authenticator.ts';
-import { accessOf, type BasicAuth } from '../plan/model/protection.ts';
-import type { Backend, BackendProtocol, Cors, RequestAttributes, Route } from '../plan/model/route.ts';
+import type { Protection } from '../plan/model/protection.ts';
+import type { BackendProtocol, Cors, RequestAttributes, Route } from '../plan/model/route.ts';
 import { bySession, byAffinity, selectsCanary, sessionCookie, sessionOf } from '../plan/request/balancing.ts';
 import type { Endpoints } from '../plan/request/endpoints.ts';
 import { allowedOrigin, locationOf, rewriteUrl } from '../plan/request/filters.ts';
-import { ProxyError, sendReply, type ClientResponse } from './proxy-error.ts';
+import {
+  AccessControl,
+  requiredLogins,
+  withoutCopies,
+  type AccessControlOptions,
+  type Incoming,
+} from './access-control.ts';
+import { ProxyError, sendReply } from './proxy-error.ts';
 import { isGrpc } from './request-target.ts';
+import type { Routing } from './routing.ts';
 
 /** ACME servers fetch HTTP-01 challenges over plain HTTP, before the host has a certificate. */
 const ACME_PREFIX = '/.well-known/acme-challenge/';
-
-/** Looks up routes and endpoints in the current cluster state. */
-export interface Routing {
-  /** Until this is true, every request gets 503. */
-  readonly hasSynced: boolean;
-  match(request: RequestAttributes): Route | undefined;
-  /** A promise if a name has to be resolved. */
-  endpoints(backend: Backend): Endpoints | undefined | Promise<Endpoints>;
-  /** Checks an Authorization header. Without this method, routes with basic auth get 503. */
-  authenticate?(rule: BasicAuth, authorization: string): Promise<Authentication>;
-}
-
-interface Incoming {
-  readonly request: RequestAttributes;
-  readonly response: ClientResponse;
-  /** The client's IP address. */
-  readonly client: string;
-}
 
 /** Where a request is forwarded. */
 export interface Target {
@@ -41,35 +30,45 @@ export interface Target {
 export class RequestFilters {
   readonly #routing: Routing;
   readonly #random: () => number;
+  readonly #access: AccessControl;
   /** The round-robin position of each route. */
   readonly #turns = new WeakMap<Route, number>();
 
-  constructor(routing: Routing, random: () => number) {
-    this.#routing = routing;
-    this.#random = random;
+  constructor(options: AccessControlOptions) {
+    this.#routing = options.routing;
+    this.#random = options.random;
+    this.#access = new AccessControl(options);
   }
 
   /**
-   * Applies, in this order: source ranges, redirects, CORS, basic auth, the canary and session affinity. It may set response
+   * Applies, in this order: source ranges, redirects, CORS, authentication, the canary and session affinity. It may set response
    * headers. Returns undefined if it has answered the request, and a promise only if it may have to wait.
    * @throws ProxyError if the request is refused or there is no endpoint
    */
   apply(route: Route, incoming: Incoming): Target | undefined | Promise<Target> {
     if (route.refusal !== undefined) throw new ProxyError(route.refusal.status, route.refusal.message);
-    const passwords = requiredPasswords(route, incoming.client);
+    const logins = requiredLogins(route, incoming.client);
     if (redirect(route, incoming) || answerCors(route.filters?.cors, incoming)) return undefined;
     checkRewrite(route, incoming.request);
-    return passwords.length === 0 && route.canary === undefined
+    return route.protections === undefined && route.canary === undefined
       ? this.#targetOf(route, incoming)
-      : this.#authenticateAndPick(route, passwords, incoming);
+      : this.#authenticateAndPick(route, logins, incoming);
   }
 
-  async #authenticateAndPick(main: Route, passwords: readonly BasicAuth[], incoming: Incoming): Promise<Target> {
-    for (const rule of passwords) await this.#authenticate(rule, incoming);
+  async #authenticateAndPick(main: Route, logins: readonly Protection[], incoming: Incoming): Promise<Target> {
+    const add = [...(await this.#access.authenticate(logins, incoming))];
     const route = await this.#pick(main, incoming.request);
     if (route !== main)
-      for (const rule of requiredPasswords(route, incoming.client)) await this.#authenticate(rule, incoming);
-    return await this.#targetOf(route, incoming);
+      add.push(...(await this.#access.authenticate(requiredLogins(route, incoming.client), incoming)));
+    const target = await this.#targetOf(route, incoming);
+    // A client's copies are dropped also if its address has spared it the authentication.
+    const names = [main, route].flatMap(({ protections = [] }) =>
+      protections.flatMap(({ externalAuth }) => externalAuth?.responseHeaders ?? []),
+    );
+    if (names.length === 0) return target;
+    const { filters = { requestHeaders: [], responseHeaders: [], prefix: '' } } = route;
+    const requestHeaders = [...filters.requestHeaders, withoutCopies(names, incoming.request), { add }];
+    return { ...target, route: { ...route, filters: { ...filters, requestHeaders } } };
   }
 
   #targetOf(route: Route, incoming: Incoming): Target | Promise<Target> {
@@ -91,19 +90,6 @@ export class RequestFilters {
     return { route, protocol: endpoints.protocol, addresses: this.#order(route, endpoints, incoming) };
   }
 
-  async #authenticate(rule: BasicAuth, { request, response }: Incoming): Promise<void> {
-    const result = await this.#routing.authenticate?.(rule, String(request.headers['authorization'] ?? ''));
-    if (result === 'accepted') return;
-    if (result === 'busy') {
-      response.setHeader('retry-after', '1');
-      throw new ProxyError(503, 'too many password checks are waiting; try again');
-    }
-    if (result !== 'rejected') throw newUnavailable();
-    const realm = Buffer.from(rule.realm.replaceAll(/["\\]/gu, '\\$&')).toString('latin1');
-    response.setHeader('www-authenticate', `Basic realm="${realm}"`);
-    throw new ProxyError(401, 'authentication required');
-  }
-
   /** Chooses between a route and its canary. A canary without endpoints gets no requests. */
   async #pick(main: Route, { headers }: RequestAttributes): Promise<Route> {
     if (main.canary === undefined) return main;
@@ -121,7 +107,10 @@ export class RequestFilters {
       const sent = sessionOf(request.headers, affinity, backend);
       const { key, addresses: ordered } = bySession(addresses, { ...affinity, key: sent }, this.#random);
       if (key !== sent)
-        response.setHeader('set-cookie', sessionCookie(affinity, { backend, key, isEncrypted: request.isEncrypted }));
+        response.appendHeader(
+          'set-cookie',
+          sessionCookie(affinity, { backend, key, isEncrypted: request.isEncrypted }),
+        );
       return ordered;
     }
     if (isSticky) return byAffinity(addresses, client);
@@ -133,19 +122,6 @@ export class RequestFilters {
 
 export function serviceNameOf({ backend }: Route): string {
   return `${backend?.namespace}/${backend?.service}:${backend?.port}`;
-}
-
-const newUnavailable = (): ProxyError =>
-  new ProxyError(503, 'the Ingress cannot be served as configured; see its events');
-
-/** Checks the client's address, and returns the basic auth rules that remain to be satisfied. @throws ProxyError */
-function requiredPasswords({ protections = [] }: Route, client: string): readonly BasicAuth[] {
-  return protections.flatMap((each) => {
-    const access = accessOf(each, client);
-    if (access === 'unavailable') throw newUnavailable();
-    if (access === 'forbidden') throw new ProxyError(403, 'the client address is not allowed');
-    return access === 'allowed' ? [] : [access];
-  });
 }
 
 /** Sends a redirect if the route asks for one. Returns whether it did. */

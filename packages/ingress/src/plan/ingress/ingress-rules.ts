@@ -51,7 +51,7 @@ const failure = (consequence: string, error: unknown): Warning => ({
 export function rulesOf(object: Stored<Ingress>): IngressRules {
   let settings: IngressSettings;
   try {
-    settings = settingsOf(object.metadata.annotations ?? {}, namespaceOf(object));
+    settings = settingsOf(object);
   } catch (error) {
     const warning = failure('Requests get 503 because the annotations cannot be read', error);
     settings = { forwarding: {}, protection: unavailable, warnings: [warning] };

@@ -9,6 +9,27 @@ export interface BasicAuth {
   readonly realm: string;
 }
 
+export interface AuthServer {
+  readonly name: string;
+  readonly port: number;
+  readonly isEncrypted: boolean;
+}
+
+/** A server that decides about each request. The URLs are templates; see `expandUrl`. */
+export interface ExternalAuth {
+  /** Undefined if the URL names a host of the Ingress, whose rules then lead to the server. */
+  readonly server: AuthServer | undefined;
+  /** The URL's host and port. */
+  readonly authority: string;
+  /** The URL's path and query. */
+  readonly target: string;
+  readonly method: string;
+  /** Where a client is redirected after a 401. */
+  readonly signIn: string | undefined;
+  /** The headers of the server's response that the backend receives, in lowercase. */
+  readonly responseHeaders: readonly string[];
+}
+
 /** The access rules that one Ingress applies to a request. */
 export interface Protection {
   /** Set if the Ingress cannot be served as written. Every request then gets 503. */
@@ -18,18 +39,20 @@ export interface Protection {
   /** Takes precedence over `allow`. */
   readonly deny?: readonly Cidr[] | undefined;
   readonly basicAuth?: BasicAuth | undefined;
-  /** Whether an allowed address or a valid password is enough. By default, both are required. */
+  readonly externalAuth?: ExternalAuth | undefined;
+  /** Whether an allowed address, a valid password or the server's approval is enough. By default, all are required. */
   readonly isSatisfiedByAny?: boolean | undefined;
 }
 
 /** Whether a client is let in, kept out, or has to authenticate. */
-export function accessOf(protection: Protection, client: string): 'unavailable' | 'allowed' | 'forbidden' | BasicAuth {
-  const { isUnavailable, allow, deny, basicAuth, isSatisfiedByAny } = protection;
+export function accessOf(protection: Protection, client: string): 'unavailable' | 'allowed' | 'forbidden' | 'login' {
+  const { isUnavailable, allow, deny, isSatisfiedByAny } = protection;
   if (isUnavailable === true) return 'unavailable';
   const ip = parseIp(client.replace(/%.*/u, ''));
   const isIn = (ranges: readonly Cidr[]): boolean => ip !== undefined && ranges.some((each) => cidrContains(each, ip));
   const passes = (deny === undefined || (ip !== undefined && !isIn(deny))) && (allow === undefined || isIn(allow));
-  if (basicAuth !== undefined && isSatisfiedByAny === true)
-    return passes && allow !== undefined ? 'allowed' : basicAuth;
-  return passes ? (basicAuth ?? 'allowed') : 'forbidden';
+  const hasLogin = (protection.basicAuth ?? protection.externalAuth) !== undefined;
+  if (hasLogin && isSatisfiedByAny === true) return passes && allow !== undefined ? 'allowed' : 'login';
+  if (!passes) return 'forbidden';
+  return hasLogin ? 'login' : 'allowed';
 }

@@ -5,6 +5,7 @@ export interface Warning {
     | 'IngressClassNotFound'
     | 'InvalidAnnotation'
     | 'InvalidAuthSecret'
+    | 'InvalidAuthURL'
     | 'InvalidEndpoints'
     | 'InvalidIngress'
     | 'InvalidPath'

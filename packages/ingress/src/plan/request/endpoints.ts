@@ -10,7 +10,7 @@ import {
   type IpAddress,
   type Service,
 } from '@naru/api';
-import type { BackendProtocol } from '../model/route.ts';
+import type { Backend, BackendProtocol } from '../model/route.ts';
 import { quote } from '../model/warning.ts';
 
 /** Maximum number of names that are resolved for one Service port. */
@@ -87,6 +87,12 @@ export function endpointsOf(
       : { ...common, addresses: [], external: [{ name, port: target }] };
   }
   return servicePort && { ...common, ...addressesOf(slices, servicePort.name ?? '') };
+}
+
+/** The Service that a name stands for. The proxy does not run in a pod, so its resolver does not know these names. */
+export function backendNamed({ name, port }: ExternalTarget): Backend | undefined {
+  const [, service, namespace] = /^([^.]+)\.([^.]+)\.svc(?:\.cluster\.local)?$/u.exec(name) ?? [];
+  return service === undefined || namespace === undefined ? undefined : { namespace, service, port };
 }
 
 function parseName(text: string): string | undefined {

@@ -1,11 +1,12 @@
 /** Translates the annotations of ingress-nginx into the settings of the route model. */
-import { ipBits, isDns1123Subdomain, parseCidr, type Cidr } from '@naru/api';
+import { ipBits, isDns1123Subdomain, namespaceOf, parseCidr, type Cidr, type Ingress } from '@naru/api';
 import { compilePattern } from '../../model/path-pattern.ts';
 import type { BasicAuth, Protection } from '../../model/protection.ts';
 import type { CanaryRule, CookieAffinity, Cors, Transport } from '../../model/route.ts';
 import { quote, type Warning } from '../../model/warning.ts';
 import { parseAddress } from '../../request/endpoints.ts';
 import { AnnotationReader, boolean, integer, itemsOf, matching, oneOf, type Syntax } from './annotation-reader.ts';
+import { readExternalAuth } from './external-auth.ts';
 import { unsupportedAnnotations } from './unsupported.ts';
 
 /** The settings that a canary inherits from the Ingress whose traffic it shares. */
@@ -85,12 +86,12 @@ const rewriteTarget: Syntax<string> = {
   },
 };
 
-export function settingsOf(annotations: Readonly<Record<string, string>>, namespace: string): IngressSettings {
-  const reader = new AnnotationReader(annotations);
+export function settingsOf(ingress: Ingress): IngressSettings {
+  const reader = new AnnotationReader(ingress.metadata.annotations ?? {});
   const forwarding = readForwarding(reader);
   const affinity = readAffinity(reader);
   const canary = readCanary(reader);
-  const protection = readProtection(reader, namespace);
+  const protection = readProtection(reader, ingress);
   const warnings = [...reader.warnings, ...unsupportedAnnotations(reader.unread())];
   const isUnavailable = reader.isUnavailable || warnings.some(({ reason }) => reason === 'UnsupportedProtection');
   return { forwarding, affinity, canary, protection: isUnavailable ? { isUnavailable } : protection, warnings };
@@ -121,7 +122,7 @@ function readForwarding(reader: AnnotationReader): Forwarding {
   };
 }
 
-function readProtection(reader: AnnotationReader, namespace: string): Protection | undefined {
+function readProtection(reader: AnnotationReader, ingress: Ingress): Protection | undefined {
   const allow = reader.strict('allowlist-source-range', ranges(1));
   // The former name of the same annotation.
   const whitelist = reader.strict('whitelist-source-range', ranges(1));
@@ -131,7 +132,8 @@ function readProtection(reader: AnnotationReader, namespace: string): Protection
   const rules = ifAnySet({
     allow: allow ?? whitelist,
     deny: reader.strict('denylist-source-range', ranges(0)),
-    basicAuth: readBasicAuth(reader, namespace),
+    basicAuth: readBasicAuth(reader, namespaceOf(ingress)),
+    externalAuth: readExternalAuth(reader, ingress.spec?.rules?.flatMap(({ host }) => host ?? []) ?? []),
   });
   return rules && { ...rules, isSatisfiedByAny };
 }

@@ -36,6 +36,12 @@ const protectionNames = [
 ];
 /** ingress-nginx annotations that have such a name but restrict nothing. */
 const harmlessNames: ReadonlySet<string> = new Set([
+  'auth-always-set-cookie',
+  'auth-cache-duration',
+  'auth-cache-key',
+  'auth-keepalive',
+  'auth-keepalive-requests',
+  'auth-keepalive-timeout',
   'auth-realm',
   'auth-secret-type',
   'enable-global-auth',
