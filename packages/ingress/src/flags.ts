@@ -49,7 +49,7 @@ export const flags = {
   'pod-network-address': {
     type: 'string',
     description:
-      'IP address at which pods reach this proxy, at most one per IP family. It is served like --extra-bind-addresses, added to the status, and published as the Service kube-system/naru-ingress, by which NetworkPolicies select the proxy. With --publish-status-address, each Gateway also gets a LoadBalancer Service that leads here.',
+      'IP address at which pods reach this proxy, at most one per IP family. It is served like --extra-bind-addresses, added to the status, and published as the Service kube-system/naru-ingress, by which NetworkPolicies select the proxy. With --publish-status-address, each Gateway also gets a Service that leads here.',
   },
   'cluster-cidr': {
     type: 'list',
