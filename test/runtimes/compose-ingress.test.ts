@@ -36,6 +36,12 @@ for (const name of nativeProxies)
     for (const command of commands) await type(command);
     t.match(await nativeAnswer(name, ingress), NGINX);
     t.match(await answer(`--insecure --http2 https://127.0.0.1:${ports.https}/`), NGINX);
+    await type(`curl -s --insecure --http2 -X PUT -d x https://127.0.0.1:${ports.https}/write`);
+    const logged = await eventually(async () => {
+      const lines = (await type('docker compose logs --tail=20 ingress')).split('\n');
+      return lines.find((each) => each.includes('/write')) ?? false;
+    }, patiently);
+    t.match(logged, containing(`"proxy":"${name}"`), 'a write in HTTP/2 is native too');
     t.match(await project.naru('status 2>&1'), containing(`ingress proxy: ${name}\n  native: *\n`));
     await type('docker compose down --volumes');
   });
