@@ -69,7 +69,7 @@ await t.test('only 2xx admits a request', async (t) => {
     t.same([answer.status, answer.seen !== undefined], [status, status === 200], given);
   }
   t.match(await fixture.get('plain'), { headers: { 'www-authenticate': 'Bearer', 'x-secret': undefined } });
-  const upgrade = { connection: 'upgrade', upgrade: 'websocket' };
+  const upgrade = { connection: 'upgrade', upgrade: 'echo' };
   t.match(await fixture.get('plain', '/', answering(401, upgrade)), { status: 401 });
   t.match(await fixture.get('plain', '/', answering(200, upgrade)), { status: 101 });
 });
