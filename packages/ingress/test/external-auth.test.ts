@@ -136,6 +136,15 @@ await t.test("a URL with the Ingress's own host is routed by that host's rules",
   }
 });
 
+await t.test("a URL with the Ingress's own host and another port is not sent to the rule for its path", async (t) => {
+  const ports = { 'own-port': [fixture.ingress.httpsPort, 200], 'other-port': [4180, 503] };
+  for (const [host, [port, status]] of Object.entries(ports)) {
+    await expose(host, { 'auth-url': `https://${host}:${port}/oauth2/auth` });
+    await fixture.apply(`${host}-open`, { rules: [rule(host, { '/oauth2': 'app' })] });
+    t.match(await fixture.get(host), { status }, host);
+  }
+});
+
 await t.test('neither a client nor another Ingress can choose the server', async (t) => {
   await using own = await IngressFixture.start();
   await own.service('app');

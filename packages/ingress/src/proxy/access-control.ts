@@ -146,13 +146,15 @@ export class AccessControl {
   }
 
   async #locate(
-    { server, authority, target }: ExternalAuth,
+    { server, ingressPort, authority, target }: ExternalAuth,
     { request, client }: Incoming,
   ): Promise<{ readonly url: string; readonly protocol: BackendProtocol; readonly endpoints: Endpoints | undefined }> {
     const { routing } = this.#options;
     const url = expandUrl(target, request);
     if (server !== undefined)
       return { url, protocol: server.isEncrypted ? 'https' : 'http', endpoints: await routing.authEndpoints?.(server) };
+    if (ingressPort !== undefined && ![80, 443, ...Object.values(request.ports ?? {})].includes(ingressPort))
+      throw new ProxyError(503, 'auth-url has a host of the Ingress, but not a port of the ingress');
     const [path = ''] = url.split('?');
     const route = routing.match({
       ...request,

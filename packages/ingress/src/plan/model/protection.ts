@@ -21,6 +21,8 @@ export interface ExternalAuth {
   readonly server: AuthServer | undefined;
   /** The URL's host and port. */
   readonly authority: string;
+  /** Set if a URL without a `server` names a port, which must then be one of the ingress's. */
+  readonly ingressPort?: number | undefined;
   /** The URL's path and query. */
   readonly target: string;
   readonly method: string;

@@ -9,7 +9,9 @@ const VARIABLES = '$scheme, $host, $http_host, $request_method, $request_uri and
  * The client chooses the value of `$host`, so such a URL is never resolved: it is routed by the rules of that host.
  * @param hosts those of the Ingress's rules
  */
-const authUrl = (hosts: readonly string[]): Syntax<Pick<ExternalAuth, 'server' | 'authority' | 'target'>> => ({
+const authUrl = (
+  hosts: readonly string[],
+): Syntax<Pick<ExternalAuth, 'server' | 'ingressPort' | 'authority' | 'target'>> => ({
   expected: `an HTTP URL whose host is a name, an address or $host, and whose only variables are ${VARIABLES}`,
   parse(text) {
     const [, scheme = '', authority = '', rest = ''] =
@@ -19,7 +21,7 @@ const authUrl = (hosts: readonly string[]): Syntax<Pick<ExternalAuth, 'server' |
     const url = authority.includes('$') ? null : URL.parse(`${scheme}://${authority}`);
     const name = url?.hostname.replaceAll(/[[\]]|\.$/gu, '') ?? '';
     if (/^\$(?:(?:best_)?http_host|host(?::\d+)?)$/u.test(authority) || (name !== '' && hosts.includes(name)))
-      return { ...parts, server: undefined };
+      return { ...parts, server: undefined, ingressPort: Number(/:(\d+)$/u.exec(authority)?.[1]) || undefined };
     if (url === null) return undefined;
     const isEncrypted = scheme === 'https';
     return { ...parts, server: { name, port: Number(url.port || (isEncrypted ? 443 : 80)), isEncrypted } };
