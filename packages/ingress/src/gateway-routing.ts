@@ -126,11 +126,11 @@ export class GatewayRouting {
     const { gatewayInformers } = this.#options;
     const look = (): void => {
       if (!requiredResources.every((each) => this.#isDefined(each))) return;
-      const resources = [...requiredResources, namespaces, nodes, ...(this.#isDefined(grpcRoutes) ? [grpcRoutes] : [])];
-      for (const informer of [
-        ...resources.map((resource) => gatewayInformers.informer(resource)),
-        gatewayInformers.informer(endpoints, ownEndpoints),
-      ]) {
+      // Routing does not wait for these two.
+      gatewayInformers.informer(nodes).start(signal);
+      gatewayInformers.informer(endpoints, ownEndpoints).start(signal);
+      for (const resource of [...requiredResources, namespaces, ...(this.#isDefined(grpcRoutes) ? [grpcRoutes] : [])]) {
+        const informer = gatewayInformers.informer(resource);
         if (this.#started.has(informer)) continue;
         this.#started.add(informer);
         informer.start(signal);
@@ -138,7 +138,8 @@ export class GatewayRouting {
       }
     };
     this.#definitions.addHandlers({ added: look, updated: look });
-    for (const informer of this.#clusterInformers) informer.synced({ signal }).then(this.invalidate, () => undefined);
+    for (const informer of [...this.#clusterInformers, gatewayInformers.informer(nodes)])
+      informer.synced({ signal }).then(this.invalidate, () => undefined);
   }
 
   /** Registers a listener for every event that may change the plan. */
@@ -225,14 +226,15 @@ export class GatewayRouting {
     return this.#computed;
   }
 
-  /** See `ListenerInput.clusterRanges`. */
+  /** See `ListenerInput.clusterRanges`. Until the nodes are known, the proxy's address counts as a node's. */
   #clusterRanges(): readonly Cidr[] | undefined {
     const { gatewayInformers, podNetworkAddress, podCidrs } = this.#options;
-    const addresses = gatewayInformers
-      .informer(nodes)
-      .list()
-      .flatMap(({ status }) => (status?.addresses ?? []).map(({ address }) => address));
-    if (podNetworkAddress === undefined || !addresses.includes(podNetworkAddress)) return undefined;
+    if (podNetworkAddress === undefined) return undefined;
+    const cache = gatewayInformers.informer(nodes);
+    const addresses = cache.hasSynced
+      ? cache.list().flatMap(({ status }) => (status?.addresses ?? []).map(({ address }) => address))
+      : [podNetworkAddress];
+    if (!addresses.includes(podNetworkAddress)) return undefined;
     return [...podCidrs, ...addresses.flatMap((each) => parseCidr(hostCidrOf(each)) ?? [])];
   }
 

@@ -421,6 +421,22 @@ await t.test('GRPCRoutes are served once their CRD is installed, which does not 
     t.same(await call(target, { host, ca: cert }), ['grpc']);
 });
 
+await t.test(
+  'without access to Nodes and Endpoints, routes are served and restricted Gateways stay closed',
+  async (t) => {
+    await proxy[Symbol.asyncDispose]();
+    api.reactor = ({ method, path }, response) =>
+      method === 'GET' && /\/(?:nodes|endpoints)$/u.test(path) && refuse(response, 403, 'forbidden');
+    proxy = await startProxy();
+    await servedAt(sharedPort(), 'one.test', 'a');
+    await eventually(
+      async () => (await ask(await endpointOf('field'), { host: 'field.test', from: '127.0.9.1' })).outcome === 'a',
+    );
+    t.equal((await ask(await endpointOf('field'), { host: 'field.test', from: '127.0.8.1' })).outcome, 403);
+    api.reactor = undefined;
+  },
+);
+
 await t.test('until every cache has synced, requests get 503 and no Gateway API object is written', slow, async (t) => {
   for (const { resource } of [customResourceDefinitions, services, secrets, gatewayClasses, gateways, grpcRoutes]) {
     await proxy[Symbol.asyncDispose]();
