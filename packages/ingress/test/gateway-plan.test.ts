@@ -461,3 +461,10 @@ await t.test('a redirect filter needs the scheme http or https, a valid port and
   t.throws(() => compile({ port: 65_536 }), { message: 'redirect port 65536 is invalid' });
   t.throws(() => compile({ statusCode: 200 }), { message: 'redirect status code 200 is not supported' });
 });
+
+await t.test("an invalid choice of proxy is named in the route's Accepted condition", async (t) => {
+  const { kind, route } = newRoute('typo', {});
+  const metadata = { ...route.metadata, annotations: { 'naru.dev/ingress-proxy': 'builtin' } };
+  const [parents] = plan([{ kind, route: { ...route, metadata } }]).parents.values();
+  t.match(parents?.[0]?.findings[0], { type: 'Accepted', status: 'True', message: /must be built-in/u });
+});

@@ -1,7 +1,7 @@
 /** Attaches routes to Gateway listeners. A malformed object affects only itself, even if its CRD has no schema. */
 import { keyOf, labelSelectorFrom, namespaceOf, type Labels, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
-import { byAge } from '../model/route.ts';
+import { byAge, proxyChoiceProblem } from '../model/route.ts';
 import { no, yes, type Finding } from './finding.ts';
 import { commonHostname } from './hostnames.ts';
 import { planGateway, type ListenerInput, type ListenerPlan, type PlannedGateway } from './listeners.ts';
@@ -57,7 +57,7 @@ function planRoute(source: KindedRoute, gateways: GatewayPlan['gateways'], input
     try {
       compiled ??= compileRoute(source, input);
       const refusal = attach({ ...source, ...compiled }, parentRef, parent, input);
-      const findings = [refusal ?? yes('Accepted'), compiled.resolvedRefs];
+      const findings = [refusal ?? yes('Accepted', 'Accepted', proxyChoiceProblem(route)), compiled.resolvedRefs];
       // The API requires this prefix, and allows the condition only while it is true.
       if (refusal === undefined && compiled.problems.length > 0)
         findings.push(yes('PartiallyInvalid', 'UnsupportedValue', `Dropped Rule ${compiled.problems.join('; ')}`));

@@ -3,7 +3,7 @@ import { keyOf, namespaceOf, type Ingress, type Stored } from '@naru/api';
 import { normalizePath } from '../model/normal-url.ts';
 import { literalPrefix, PathPattern, type ProgramSizes } from '../model/path-pattern.ts';
 import type { Protection } from '../model/protection.ts';
-import { PROXY_ANNOTATION, type Backend } from '../model/route.ts';
+import { proxyChoiceProblem, type Backend } from '../model/route.ts';
 import { quote, type Warning } from '../model/warning.ts';
 import { settingsOf, type IngressSettings } from './annotations/nginx-annotations.ts';
 
@@ -72,8 +72,8 @@ function parseSpec(
   const { spec } = object;
   const namespace = namespaceOf(object);
   const warnings = [...settings.warnings];
-  if ((object.metadata.annotations?.[PROXY_ANNOTATION] ?? 'built-in') !== 'built-in')
-    warnings.push({ reason: 'InvalidAnnotation', message: `Ignoring ${PROXY_ANNOTATION}: must be built-in` });
+  const ofProxy = proxyChoiceProblem(object);
+  if (ofProxy !== undefined) warnings.push({ reason: 'InvalidAnnotation', message: ofProxy });
   const targetOf = (field: string, given: IngressBackend | undefined): Pick<IngressRule, 'backend' | 'protection'> => {
     const { service } = given ?? {};
     const port = service?.port?.name || service?.port?.number;

@@ -149,6 +149,12 @@ export const PROXY_ANNOTATION = 'naru.dev/ingress-proxy';
 export const proxyChoiceOf = ({ metadata }: KubeObject): Pick<Route, 'needsBuiltInProxy'> =>
   metadata.annotations?.[PROXY_ANNOTATION] === 'built-in' ? { needsBuiltInProxy: true } : {};
 
+/** The message for an annotation with an invalid value. */
+export const proxyChoiceProblem = ({ metadata }: KubeObject): string | undefined =>
+  (metadata.annotations?.[PROXY_ANNOTATION] ?? 'built-in') === 'built-in'
+    ? undefined
+    : `Ignoring ${PROXY_ANNOTATION}: must be built-in`;
+
 const sortKey = (object: KubeObject): string => `${object.metadata.creationTimestamp ?? ''} ${keyOf(object)}`;
 
 /** Orders objects oldest first, then by namespace and name. When routes conflict, the first in this order wins. */
