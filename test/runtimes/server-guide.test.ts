@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { removeTree } from '@naru/node';
 import { eventually, runProgram } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { definitionOf, gatewayResources } from '../../packages/ingress/test/gateway-fixtures.ts';
 import { ensureKubectl, ensureNetworkProgram, ensureSystemd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
@@ -146,11 +147,34 @@ await t.test('Run a server', async (t) => {
     await apply(echoPod('remote', 80, { nodeName: 'worker' }));
     const fetch = async (): Promise<string> => await type('kubectl exec remote -- timeout 3 wget -qO- site.default');
     t.equal(await eventually(fetch, patient), 'Hello\n');
-    await machines.wipe('worker');
+  });
+
+  await t.test('an internal Gateway answers the pods of both machines, and refuses another machine', async (t) => {
+    await apply(...gatewayResources.map(definitionOf));
+    await eventually(async () => await type('kubectl get gatewayclass naru'), patient);
+    const apiVersion = 'gateway.networking.k8s.io/v1';
+    const metadata = { name: 'internal', annotations: { 'naru.dev/service-type': 'ClusterIP' } };
+    const listeners = [{ name: 'http', protocol: 'HTTP', port: 80 }];
+    const route = { parentRefs: [{ name: 'internal' }], rules: [{ backendRefs: [{ name: 'site', port: 80 }] }] };
+    await apply(
+      { apiVersion, kind: 'Gateway', metadata, spec: { gatewayClassName: 'naru', listeners } },
+      { apiVersion, kind: 'HTTPRoute', metadata: { name: 'site' }, spec: route },
+    );
+    const port = await eventually(
+      async () => (await type(`kubectl get endpoints internal-naru -o jsonpath='{..ports[0].port}'`)) || false,
+      patient,
+    );
+    await type(`sudo ufw allow ${port}/tcp`);
+    for (const pod of ['port', 'network', 'remote']) {
+      const get = `kubectl exec ${pod} -- timeout 3 wget -qO- $(kubectl get gateway internal -o jsonpath='{..addresses[0].value}')`;
+      t.equal(await eventually(async () => await type(get), patient), 'Hello\n', pod);
+    }
+    await t.rejects(curl(`http://${server}:${port}/`), /error: 403/u);
+    await t.rejects(curl(`http://${server}/`), /error: 404/u);
   });
 
   await t.test('a machine with another name and address restores the application with its volume', async (t) => {
-    await machines.wipe('server');
+    for (const name of ['worker', 'server']) await machines.wipe(name);
     await removeTree(join(disk, 'naru-volumes'));
     t.match(await follow('Restore on a new server', 'spare'), /restored the volume/u);
     await type('sudo naru load busybox.tar --data-dir /var/lib/naru', 'spare');
