@@ -85,8 +85,10 @@ async function runContainer(rootDir: string) {
   const id = await runtime.createContainer(sandboxId, config, sandbox);
   await runtime.startContainer(id);
   const { logPath } = await runtime.containerStatus(id);
-  await eventually(() => readFileSync(logPath, 'utf8').includes('hello'));
-  const { identity = { pid: 0, startTicks: 0 } } = readStarted(join(rootDir, 'runtime', 'containers', id)) ?? {};
+  const directory = join(rootDir, 'runtime', 'containers', id);
+  // The two streams are spooled independently, and the container's files are complete only when both have started.
+  await eventually(() => readFileSync(logPath, 'utf8').includes('hello') && existsSync(join(directory, 'stderr.0')));
+  const { identity = { pid: 0, startTicks: 0 } } = readStarted(directory) ?? {};
   return {
     id,
     sandboxId,
