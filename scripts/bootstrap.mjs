@@ -4,7 +4,16 @@
 //   node scripts/bootstrap.mjs FILE.ts [ARGUMENT…]
 
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { outdatedNode } from '../bin/requirements.cjs';
@@ -79,14 +88,13 @@ function addSources(file, found) {
 }
 
 const stamp = join(root, 'packages', 'component', 'generated', '.digest');
-const generatorDigest = () =>
-  digestOf(
-    'package-lock.json',
-    ...addSources(GENERATOR, new Set()),
-    'packages/api/data/schema-facts.json',
-    'packages/api/data/schema-supplement.json',
-    'packages/api/data/zero-values.json',
-  );
+const API_DATA = 'packages/api/data';
+const apiData = () =>
+  readdirSync(join(root, API_DATA), { recursive: true })
+    .filter((file) => /\.(?:json|yaml)$/u.test(file))
+    .toSorted((a, b) => (a < b ? -1 : 1))
+    .map((file) => join(API_DATA, file));
+const generatorDigest = () => digestOf('package-lock.json', ...addSources(GENERATOR, new Set()), ...apiData());
 
 function isGenerated() {
   const hasSchemas = existsSync(join(root, 'packages', 'api', 'generated', 'schemas.json'));

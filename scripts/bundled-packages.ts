@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { bundledFilesOf } from '@naru/bundler';
 
-/** The API schemas in packages/api/generated are derived from this package's models. */
+/** The API's descriptions in packages/api/generated come from this package's models. */
 const SCHEMA_SOURCE = 'node_modules/@kubernetes/client-node';
 
 export interface Package {

@@ -22,6 +22,6 @@ async function noticeOf({ dir, name, version, license, author }: Package): Promi
 export async function licenceNotices(packages: readonly Package[]): Promise<string> {
   const notices = await Promise.all(packages.map(noticeOf));
   const heading =
-    'naru contains code or data from the following packages, whose sources are on npm under these names and versions. For its .proto files, see packages/*/proto/README.md.';
+    'naru contains code or data from the following packages, whose sources are on npm under these names and versions. For its .proto files, see packages/*/proto/README.md. The names and types of its API come from Kubernetes (Apache-2.0).';
   return `${[heading, ...notices].join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
 }

@@ -5,6 +5,7 @@
 export const machineLimits = {
   ipvs: 'the kernel has no IPVS (npm run test:ipvs runs this in a virtual machine)',
   containerd2: 'containerd is older than 2.1 (npm run test:containerd-2 runs this with a newer one)',
+  oracle: 'NARU_UPSTREAM_DIR does not name the programs that the recordings come from (see test/interop/README.md)',
   codeCache: "this Node, like conda-forge's, was built without an embedded code cache",
 } as const;
 

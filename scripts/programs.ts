@@ -386,7 +386,7 @@ export async function debianMirror(): Promise<string> {
  * Unpacks Debian packages without installing them: of this machine's release, or of another one. Packages of another release's
  * `architecture` come with all their dependencies.
  */
-async function unpackDebian(
+export async function unpackDebian(
   names: readonly string[],
   to: string,
   release?: string,

@@ -2,7 +2,7 @@
 import t from '@naru/testkit/tap';
 import { compareLive } from './comparison.ts';
 import { corpusComparison } from './differential/corpus-comparison.ts';
-import { withoutUpstream as skip } from './upstream-programs.ts';
+import { withoutOracle as skip } from './oracle.ts';
 
 const comparison = corpusComparison(['json', 'protobuf']);
 const pattern = process.env['CORPUS'];
@@ -10,6 +10,6 @@ const pattern = process.env['CORPUS'];
 const selected = new RegExp(`^(namespace|default ServiceAccount of) \\S+$|${pattern}`, 'u');
 const selection = pattern === undefined ? undefined : comparison.requests.filter(({ name }) => selected.test(name));
 
-await t.test('responses in JSON and protobuf match those of kube-apiserver 1.34', { skip }, async (t) => {
+await t.test('responses in JSON and protobuf match those of kube-apiserver', { skip }, async (t) => {
   await compareLive(t, comparison, selection);
 });

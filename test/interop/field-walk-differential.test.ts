@@ -3,7 +3,7 @@
 import t from '@naru/testkit/tap';
 import { compareLive } from './comparison.ts';
 import { fieldWalkComparison } from './field-walk/field-walk-comparison.ts';
-import { withoutUpstream as skip } from './upstream-programs.ts';
+import { withoutOracle as skip } from './oracle.ts';
 
 const kinds = process.env['KINDS']?.split(',');
 const encoding = process.env['ENCODING'] === 'protobuf' ? ({ encoding: 'protobuf' } as const) : undefined;
@@ -14,6 +14,6 @@ const selection =
         .filter(({ kind }) => kinds?.includes(kind) ?? true)
         .map((plan) => ({ ...plan, probes: plan.probes.map((each) => ({ ...each, ...encoding })) }));
 
-await t.test('every field accepts the same values as on kube-apiserver 1.34', { skip }, async (t) => {
+await t.test('every field accepts the same values as on kube-apiserver', { skip }, async (t) => {
   await compareLive(t, fieldWalkComparison, selection);
 });

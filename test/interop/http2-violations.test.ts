@@ -2,9 +2,9 @@ import { connect } from 'node:tls';
 import t from '@naru/testkit/tap';
 import { reactionTo, violations } from '../../packages/apiserver/test/http2-violations.ts';
 import { ApiserverUnderTest } from './differential/apiserver-under-test.ts';
-import { withoutUpstream as skip } from './upstream-programs.ts';
+import { withoutOracle as skip } from './oracle.ts';
 
-await t.test('kube-apiserver 1.34 reacts to violations of RFC 9113 as naru’s test expects', { skip }, async (t) => {
+await t.test('kube-apiserver reacts to violations of RFC 9113 as naru’s test expects', { skip }, async (t) => {
   await using server = await ApiserverUnderTest.start('upstream', []);
   const port = Number(new URL(server.url).port);
   for (const each of violations('secret')) {

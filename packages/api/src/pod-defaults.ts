@@ -3,6 +3,7 @@ import type { Container, PodSpec, Probe, Volume } from './object.ts';
 import { allContainers } from './pod-containers.ts';
 import { containerTotals, isHugePages, isPodLevelResource } from './pod-resources.ts';
 import { defaultPullPolicy } from './image-reference.ts';
+import { parseQuantity } from './quantity.ts';
 
 const DEFAULT_MODE = 0o644;
 const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS = 30;
@@ -31,21 +32,28 @@ export function setPodSpecDefaults(spec: PodSpec, { isPod }: PodDefaultsOptions)
     setContainerDefaults(container, { hostPorts: isPod && spec.hostNetwork === true });
     if (isPod) setRequestsFromLimits(container);
   }
-  if (isPod) setPodLevelDefaults(spec);
 }
 
-/** With pod-level limits, a missing pod-level request is the containers' total, or else the limit. */
-function setPodLevelDefaults(spec: PodSpec): void {
+/**
+ * Completes the pod-level resources of a new pod, after admission has completed its containers. A missing request is the containers'
+ * total, or else the limit. A missing limit is their total if each has one, but at least the request.
+ */
+export function setPodLevelDefaults(spec: PodSpec): void {
   const { resources } = spec;
   if (resources === undefined || Object.keys({ ...resources.limits, ...resources.requests }).length === 0) return;
   for (const [name, total] of containerTotals(spec, 'limits'))
     if (isHugePages(name) && resources.requests?.[name] === undefined)
       (resources.limits ??= {})[name] ??= total.toString();
   const limits = Object.entries(resources.limits ?? {});
-  if (limits.length === 0) return;
   const totals = [...containerTotals(spec, 'requests')].filter(([name]) => !isHugePages(name));
   for (const [name, amount] of [...totals, ...limits])
     if (isPodLevelResource(name)) (resources.requests ??= {})[name] ??= amount.toString();
+  for (const [name, total] of containerTotals(spec, 'limits')) {
+    const request = resources.requests?.[name];
+    if (request === undefined || !isPodLevelResource(name)) continue;
+    if (allContainers(spec).every((each) => each.resources?.limits?.[name] !== undefined))
+      (resources.limits ??= {})[name] ??= parseQuantity(request).compare(total) > 0 ? request : total.toString();
+  }
 }
 
 function setContainerDefaults(container: Container, { hostPorts }: { readonly hostPorts: boolean }): void {

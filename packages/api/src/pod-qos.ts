@@ -8,8 +8,8 @@ const computeResources = ['cpu', 'memory'] as const;
 
 /** The QoS class of a pod, from its pod-level cpu and memory, or else its containers'. Ephemeral containers do not count. */
 export function podQosClass(spec: PodSpec): QosClass {
-  const requirements =
-    spec.resources === undefined ? initAndRegularContainers(spec).map((each) => each.resources) : [spec.resources];
+  const isPodLevel = Object.keys({ ...spec.resources?.requests, ...spec.resources?.limits }).length > 0;
+  const requirements = isPodLevel ? [spec.resources] : initAndRegularContainers(spec).map((each) => each.resources);
   let isBestEffort = true;
   let isGuaranteed = true;
   for (const { requests = {}, limits = {} } of requirements.map((each) => each ?? {})) {

@@ -134,7 +134,8 @@ function kindBehind(volume: Volume): string | undefined {
     if (source.secret !== undefined) return 'secrets (via projected volumes)';
     if (source.serviceAccountToken !== undefined) return 'serviceaccounts (via projected volumes)';
     if (source.clusterTrustBundle !== undefined) return 'clustertrustbundles';
-    // Assume that any other source, such as a pod certificate, also references the API.
+    if (source.podCertificate !== undefined) return 'podcertificates';
+    // Assume that any other source also references the API.
     if (source.downwardAPI === undefined) return Object.keys(source)[0] ?? 'an unknown source';
   }
   return undefined;

@@ -43,7 +43,7 @@ export interface Resource<T extends KubeObject = KubeObject> {
   readonly subresources: readonly SubresourceDefinition[];
   /** Whether its objects are kept in the store. Reviews, bindings and component statuses are not. */
   readonly stored: boolean;
-  /** Name of the model in @kubernetes/client-node, such as `V1Pod`: the key into the generated schemas. */
+  /** Name of the model, such as `V1Pod`: the key into the generated schemas. */
   readonly model: string;
   /** The schema of a custom resource. If it is set, `model` only names the OpenAPI definition. */
   readonly schema?: JsonSchema;
@@ -106,6 +106,11 @@ export function defineResource<T extends KubeObject>(definition: Definition): Re
 /** Formats a group and version as an apiVersion, such as `v1` or `apps/v1`. */
 export function apiVersionOf({ group, version }: { readonly group: string; readonly version: string }): string {
   return group === '' ? version : `${group}/${version}`;
+}
+
+/** Upstream's Go and protobuf package of a built-in group and version, such as `rbac.v1`. */
+export function goPackageOf({ group, version }: { readonly group: string; readonly version: string }): string {
+  return `${group === '' ? 'core' : (group.split('.')[0] ?? '')}.${version}`;
 }
 
 /** Splits an apiVersion such as `apps/v1`. A bare version belongs to the core group. */

@@ -307,6 +307,17 @@ export const certificateSigningRequests = builtIn<objects.CertificateSigningRequ
   shortNames: ['csr'],
   subresources: [{ name: 'approval', verbs: ['get', 'patch', 'update'] }, statusSubresource],
 });
+export const clusterTrustBundles = builtIn<objects.ClusterTrustBundle>({
+  group: 'certificates.k8s.io',
+  kind: 'ClusterTrustBundle',
+  namespaced: false,
+});
+export const podCertificateRequests = builtIn<objects.PodCertificateRequest>({
+  group: 'certificates.k8s.io',
+  kind: 'PodCertificateRequest',
+  namespaced: true,
+  subresources: [statusSubresource],
+});
 export const leases = builtIn<objects.Lease>({
   group: 'coordination.k8s.io',
   kind: 'Lease',
@@ -404,6 +415,12 @@ export const deviceClasses = builtIn<objects.DeviceClass>({
   kind: 'DeviceClass',
   namespaced: false,
 });
+export const deviceTaintRules = builtIn<objects.DeviceTaintRule>({
+  group: 'resource.k8s.io',
+  kind: 'DeviceTaintRule',
+  namespaced: false,
+  subresources: [statusSubresource],
+});
 export const resourceClaims = builtIn<objects.ResourceClaim>({
   group: 'resource.k8s.io',
   kind: 'ResourceClaim',
@@ -460,6 +477,12 @@ export const volumeAttributesClasses = builtIn<objects.VolumeAttributesClass>({
   namespaced: false,
   shortNames: ['vac'],
 });
+export const storageVersionMigrations = builtIn<objects.StorageVersionMigration>({
+  group: 'storagemigration.k8s.io',
+  kind: 'StorageVersionMigration',
+  namespaced: false,
+  subresources: [statusSubresource],
+});
 
 /** Every built-in resource, by group, version and name in the order that discovery lists them. */
 export const builtInResources: readonly Resource[] = [
@@ -504,6 +527,8 @@ export const builtInResources: readonly Resource[] = [
   cronJobs,
   jobs,
   certificateSigningRequests,
+  clusterTrustBundles,
+  podCertificateRequests,
   leases,
   endpointSlices,
   eventsEvents,
@@ -521,6 +546,7 @@ export const builtInResources: readonly Resource[] = [
   roleBindings,
   roles,
   deviceClasses,
+  deviceTaintRules,
   resourceClaims,
   resourceClaimTemplates,
   resourceSlices,
@@ -531,6 +557,7 @@ export const builtInResources: readonly Resource[] = [
   storageClasses,
   volumeAttachments,
   volumeAttributesClasses,
+  storageVersionMigrations,
 ];
 
 const byResource: ReadonlyMap<string, Resource> = new Map(

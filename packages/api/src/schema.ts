@@ -1,14 +1,13 @@
-/**
- * Types for the schemas of the built-in kinds. `scripts/generate.ts` compiles those schemas from the models of
- * `@kubernetes/client-node` and the data in packages/api/data.
- */
+/** Types for the schemas of the built-in kinds, which `scripts/generate.ts` compiles from packages/api/data. */
 
 /** A field's JSON type, plus its validation and merge attributes. */
 export type FieldSchema = FieldType & {
   /** OpenAPI's `required`. Decoding does not check it; validation may. */
   readonly required?: true;
-  /** Upstream's known values for a string type. Some of these types also accept other values. */
+  /** The values of a string type that upstream publishes as closed. */
   readonly enum?: readonly string[];
+  /** Upstream's constants for a string type that also accepts other values. Tests try them. */
+  readonly knownValues?: readonly string[];
   readonly default?: unknown;
   readonly listType?: 'atomic' | 'set' | 'map';
   readonly listMapKeys?: readonly string[];
@@ -23,6 +22,8 @@ export type FieldSchema = FieldType & {
    * differs from being absent, and for lists and maps with `omitempty`.
    */
   readonly zero?: 'omitted' | 'written';
+  /** The feature gate that guards the field, if it is off by default. */
+  readonly disabledGate?: string;
 };
 
 export type FieldType =
@@ -48,7 +49,7 @@ export interface ModelSchema {
   readonly gvk?: GroupVersionKind;
   readonly mapType?: 'atomic' | 'granular';
   readonly unions?: readonly {
-    readonly discriminator: string;
+    readonly discriminator?: string;
     readonly fields: readonly { readonly fieldName: string; readonly discriminatorValue: string }[];
   }[];
 }

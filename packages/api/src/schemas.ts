@@ -1,6 +1,5 @@
 /**
- * Loads the generated schemas. This is the package's only module that does I/O: it reads two bundled files, once each, on first
- * use.
+ * Loads the generated schemas. This is the package's only module that does I/O: it reads each bundled file once, on first use.
  */
 import { readFileSync } from 'node:fs';
 import type { ModelSchema, SchemaDocs, Schemas } from './schema.ts';
@@ -21,7 +20,10 @@ export const builtInSchemas: () => Schemas = once(() => load('schemas.json') as 
 /** All model and field descriptions. They are in a separate file because only documentation needs them. */
 export const builtInDocs: () => SchemaDocs = once(() => load('docs.json') as SchemaDocs);
 
-/** The schema of a model of client-node, such as `V1Pod`. */
+/** The protobuf messages, in the JSON format of protobufjs. */
+export const readBuiltInMessages = (): object => load('messages.json') as object;
+
+/** The schema of a model, such as `V1Pod`. */
 export function schemaOf(model: string): ModelSchema | undefined {
   const schemas = builtInSchemas();
   return Object.hasOwn(schemas, model) ? schemas[model] : undefined;

@@ -1,5 +1,5 @@
 /** Taints and tolerations (k8s.io/component-helpers/scheduling/corev1). */
-import type { Taint, Toleration } from './object.ts';
+import { type DeviceTaintRule, type Taint, type Toleration } from './object.ts';
 
 /** Whether the toleration matches the taint. */
 export function tolerates({ effect, key, operator, value }: Toleration, taint: Taint): boolean {
@@ -49,5 +49,16 @@ export function findUntoleratedTaint(
   const tolerationOf = tolerationFinder(taints, tolerations);
   return taints?.find(
     (taint) => (taint.effect === 'NoSchedule' || taint.effect === 'NoExecute') && tolerationOf(taint) === undefined,
+  );
+}
+
+/** Whether the rule taints the device. A rule without a selector taints none, and one with an empty selector all. */
+export function ruleSelectsDevice(
+  { spec: { deviceSelector } }: DeviceTaintRule,
+  id: { readonly driver: string; readonly pool: string; readonly device: string },
+): boolean {
+  return (
+    deviceSelector !== undefined &&
+    (['driver', 'pool', 'device'] as const).every((key) => (deviceSelector[key] ?? id[key]) === id[key])
   );
 }

@@ -98,7 +98,7 @@ export function isValidLabelValue(value: string): string[] {
 
 export function isDns1123Label(value: string): string[] {
   const errors: string[] = [];
-  if (bytesOf(value) > DNS_LABEL_BYTES_MAX) errors.push(maxLenError(DNS_LABEL_BYTES_MAX));
+  if (bytesOf(value) > DNS_LABEL_BYTES_MAX) errors.push(maxLenInCharacters(DNS_LABEL_BYTES_MAX));
   if (!patterns.dns1123Label.test(value))
     errors.push(
       patterns.dns1123Subdomain.test(value)
@@ -115,7 +115,7 @@ export function isDns1123Label(value: string): string[] {
 
 export function isDns1123Subdomain(value: string): string[] {
   const errors: string[] = [];
-  if (bytesOf(value) > DNS_SUBDOMAIN_BYTES_MAX) errors.push(maxLenError(DNS_SUBDOMAIN_BYTES_MAX));
+  if (bytesOf(value) > DNS_SUBDOMAIN_BYTES_MAX) errors.push(maxLenInCharacters(DNS_SUBDOMAIN_BYTES_MAX));
   if (!patterns.dns1123Subdomain.test(value))
     errors.push(regexError(subdomainMessage, dns1123Subdomain, 'example.com'));
   return errors;

@@ -22,13 +22,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 
+const apis = join(import.meta.dirname, '../../../node_modules/@kubernetes/client-node/dist/gen/apis');
+
 /** Paths and methods of upstream's API, as client-node's generated clients know them. */
 function upstreamOperations(): Map<string, Set<string>> {
-  const root = join(import.meta.dirname, '..', '..', '..');
-  const dir = join(root, 'node_modules', '@kubernetes', 'client-node', 'dist', 'gen', 'apis');
   const operations = new Map<string, Set<string>>();
-  for (const file of readdirSync(dir).filter((each) => /V\d+Api\.js$/.test(each)))
-    for (const [, path = '', method = ''] of readFileSync(join(dir, file), 'utf8').matchAll(
+  for (const file of readdirSync(apis).filter((each) => /V\d+Api\.js$/.test(each)))
+    for (const [, path = '', method = ''] of readFileSync(join(apis, file), 'utf8').matchAll(
       /localVarPath = '([^']+)'[\s\S]*?HttpMethod\.(\w+)/g,
     )) {
       if (path.endsWith('/') || path.includes('/watch/') || path.includes('{path}')) continue;
@@ -59,13 +59,23 @@ await t.test('the built-in resources are those that upstream serves', (t) => {
   const document = openApiV2Document(builtInResources, info) as unknown as { paths: Paths };
   for (const [path, methods] of Object.entries(document.paths)) documented.set(path, new Set(Object.keys(methods)));
   t.ok(upstream.size > 150);
+  const sources = readdirSync(apis)
+    .filter((file) => /beta\dApi\.js$/u.test(file))
+    .map((file) => readFileSync(join(apis, file), 'utf8'));
+  const betaPaths = new Set(
+    sources
+      .join('')
+      .match(/(?<=localVarPath = ')[^']+/gu)
+      ?.map((path) => path.replace(/beta\d/u, '')),
+  );
   t.strictSame(
     [...upstream.keys()].filter((path) => !documented.has(path)),
     [],
     'no upstream path is missing',
   );
   t.strictSame(
-    [...documented.keys()].filter((path) => !upstream.has(path)),
+    // client-node may still have a newly stable resource as a beta.
+    [...documented.keys()].filter((path) => !upstream.has(path) && !betaPaths.has(path)),
     [],
     'no path is unknown to upstream',
   );

@@ -506,7 +506,7 @@ await t.test('a manager has separate entries for an object and for its status', 
   const updated = { ...structuredClone(created), status: { loadBalancer: { ingress: [{ hostname: 'h' }] } } };
   resultOf(trackUpdate(updated, created, owner('status')));
   t.same(
-    updated.metadata.managedFields?.map(({ subresource = '', fieldsV1 = {} }) => [subresource, Object.keys(fieldsV1)]),
+    updated.metadata.managedFields?.map(({ subresource = '', fieldsV1 }) => [subresource, Object.keys(fieldsV1 ?? {})]),
     [
       ['', ['f:spec']],
       ['status', ['f:status']],

@@ -72,7 +72,7 @@ await t.test("name validators return upstream's messages", (t) => {
   t.strictSame(isDns1123Label('A'), [
     "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')",
   ]);
-  t.strictSame(isDns1123Label('a'.repeat(64)), ['must be no more than 63 bytes']);
+  t.strictSame(isDns1123Label('a'.repeat(64)), ['must be no more than 63 characters']);
   t.strictSame(isDns1123Subdomain('a.b-c.d'), []);
   t.strictSame(isDns1123Subdomain('a..b'), [
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')",

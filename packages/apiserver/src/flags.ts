@@ -7,6 +7,7 @@ import {
   invalidArgument,
   parseBindAddress,
   parseFeatureGates,
+  pemBlocks,
   readTlsFlags,
   tlsPolicyFlags,
   tlsPolicyOf,
@@ -184,7 +185,7 @@ export const apiserverFlags = {
   'admission-control-config-file': {
     type: 'string',
     default: '',
-    description: 'AdmissionConfiguration file with the settings of PodSecurity and EventRateLimit.',
+    description: 'AdmissionConfiguration file for PodSecurity, EventRateLimit, and static webhooks and policies.',
   },
   'image-advice': {
     type: 'string',
@@ -598,9 +599,23 @@ async function readCertDir(flags: ApiserverFlags): Promise<DynamicTls | undefine
   return await readFiles('cert-dir', async () => await certificateIn(dir, hosts));
 }
 
+/** With a shared CA and no allowed names, every client could act as the front proxy, and so as any user. */
+async function refuseSharedCa(flags: ApiserverFlags): Promise<void> {
+  const [clients = [], proxies = []] = await Promise.all(
+    (['client-ca-file', 'requestheader-client-ca-file'] as const).map(async (flag) =>
+      pemBlocks((await readOptional(flag, flags[flag])) ?? '').map(({ bytes }) => bytes.toString('base64')),
+    ),
+  );
+  if (proxies.some((each) => clients.includes(each)))
+    throw new UsageError(
+      '--requestheader-client-ca-file and --client-ca-file contain overlapping certificates; --requestheader-allowed-names must be specified to ensure regular client certificates cannot set authenticating proxy headers for arbitrary users',
+    );
+}
+
 async function readRequestHeader(flags: ApiserverFlags): Promise<ApiserverConfig['requestHeader']> {
   const clientCa = await readTls(flags, { ca: 'requestheader-client-ca-file' });
   if (clientCa === undefined) return undefined;
+  if (flags['requestheader-allowed-names'].length === 0) await refuseSharedCa(flags);
   return {
     clientCa,
     allowedNames: flags['requestheader-allowed-names'],

@@ -37,6 +37,7 @@ import { createReviewResources } from './registry/review-resources.ts';
 import { createTokenRequest } from './registry/token-request.ts';
 import type { VirtualResource, VirtualSubresource } from './registry/virtual-resource.ts';
 import { loopbackCidrsOf } from './admission/loopback-addresses.ts';
+import { readManifests, type StaticManifests } from './admission/static-manifests.ts';
 
 interface SecurityOptions {
   readonly config: ApiserverConfig;
@@ -53,7 +54,7 @@ export function createAccessControl(
 ): {
   readonly authorizer: ObservingAuthorizer;
   readonly admission: readonly AdmissionPlugin[];
-  /** Reloads `--authorization-config` when it changes, until the signal aborts. */
+  /** Reloads `--authorization-config` and static admission manifests when they change, until the signal aborts. */
   readonly follow: (signal: AbortSignal) => Promise<void>;
 } {
   const { config, clock, random } = options;
@@ -74,7 +75,7 @@ export function createAccessControl(
     clock,
     random,
   });
-  const follow = async (signal: AbortSignal): Promise<void> => {
+  const followAuthorizers = async (signal: AbortSignal): Promise<void> => {
     const file = config.authorizationConfig;
     if (file === undefined) return;
     const apply = async (text: string): Promise<void> => {
@@ -85,6 +86,18 @@ export function createAccessControl(
       authorizer.use(make(authorizers));
     };
     await followFile(file, { ...options, apply }, signal);
+  };
+  const follow = async (signal: AbortSignal): Promise<void> => {
+    const followManifests = async (each: StaticManifests): Promise<void> =>
+      await followFile(
+        each.source,
+        { ...options, read: readManifests, apply: async (text) => each.load(text) },
+        signal,
+      );
+    await Promise.all([
+      followAuthorizers(signal),
+      ...Object.values(config.admissionConfig?.manifests ?? {}).map(followManifests),
+    ]);
   };
   return { authorizer, admission, follow };
 }

@@ -221,7 +221,7 @@ scheduler
 + get,list,watch nodes,namespaces,services,persistentvolumes,persistentvolumeclaims
 + get,list,watch policy:poddisruptionbudgets
 + get,update coordination.k8s.io:leases kube-system/kube-scheduler
-- get,update coordination.k8s.io:leases kube-system/kube-controller-manager
+- get,update coordination.k8s.io:leases default/kube-controller-manager
 - create,update,patch pods team/x
 - get,list,watch secrets,configmaps team/x
 - update,delete nodes /n1

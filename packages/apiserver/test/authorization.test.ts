@@ -99,7 +99,7 @@ await t.test('bootstrap roles give each component only the permissions that it n
     [scheduler, 'create pods/binding default/x', true],
     [scheduler, 'patch pods/status default/x', true],
     [scheduler, 'update coordination.k8s.io:leases kube-system/kube-scheduler', true],
-    [scheduler, 'update coordination.k8s.io:leases kube-system/other', false],
+    [scheduler, 'update coordination.k8s.io:leases default/other', false],
     [scheduler, 'create events.k8s.io:events default', true],
     [scheduler, 'create pods default', false],
     [scheduler, 'get secrets default/x', false],

@@ -5,6 +5,7 @@ import type { UnstructuredObject } from '@naru/api';
 import { formatFieldError } from '@naru/api';
 import { CostBudget, MATCH_CONDITIONS_COST_MAX, PER_CALL_COST_MAX, REQUEST_COST_MAX } from '@naru/cel';
 import { settle } from '@naru/testkit';
+import type { Strategy } from '../src/registry/strategy.ts';
 import { customResourceDefinitionStrategy } from '../src/registry/strategies/apiextensions/custom-resource-definition.ts';
 import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 
@@ -68,7 +69,7 @@ await t.test('a CRD whose estimated rule cost exceeds the budget is rejected', a
 });
 
 await t.test('the cost of a stored CRD is estimated again only when its schema changes', (t) => {
-  const { validate, validateUpdate } = customResourceDefinitionStrategy;
+  const { validate, validateUpdate }: Strategy = customResourceDefinitionStrategy;
   const stored = definition('cs', rule(eachPair));
   const problems = (now: UnstructuredObject): string[] =>
     (validateUpdate?.(now, stored) ?? []).map(formatFieldError).filter((each) => each.includes('cost'));
@@ -107,11 +108,7 @@ await t.test('a rule stops at the cost limit', async (t) => {
   const list = (length: number): number[] => Array.from({ length }, (_, i) => i);
   await settle();
   const short = await api.request('POST', path, { body: { ...object, list: list(10) } });
-  t.match(
-    short.body.message,
-    /list: Invalid value: "array": failed rule: self\.size\(\) < 0$/u,
-    'the first rule holds',
-  );
+  t.match(short.body.message, /list: Invalid value: failed rule: self\.size\(\) < 0$/u, 'the first rule holds');
   const { answer, cost } = await createMetered(path, { ...object, list: list(1000) });
   t.equal(answer.status, 422);
   t.match(

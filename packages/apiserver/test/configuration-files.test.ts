@@ -120,3 +120,8 @@ await t.test('a reloaded AuthorizationConfiguration takes effect, unless it adds
   stop.abort();
   await following;
 });
+
+await t.test("an audit rule may name every group as '*'", async (t) => {
+  const file = `{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, resources: [{group: '*', resources: ['*/status']}]}]}`;
+  await t.resolves(load('audit-policy-file', join(t.testdir({ file }), 'file')));
+});

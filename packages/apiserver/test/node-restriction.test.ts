@@ -62,7 +62,7 @@ await t.test('a mirror pod must be owned by its node, and may reference no API o
     [projected({ configMap: { name: 'm' } }), 'configmaps'],
     [projected({ serviceAccountToken: { path: 'token' } }), 'serviceaccounts (via projected volumes)'],
     [projected({ clusterTrustBundle: { path: 'x' } }), 'clustertrustbundles'],
-    [projected({ podCertificate: { signerName: 'x' } }), 'podCertificate'],
+    [projected({ podCertificate: { signerName: 'x' } }), 'podcertificates'],
     [volume({ persistentVolumeClaim: { claimName: 'c' } }), 'persistentvolumeclaims'],
     [volume({ ephemeral: { volumeClaimTemplate: {} } }), 'persistentvolumeclaims (via ephemeral volumes)'],
     [volume({ csi: { driver: 'd' } }), 'csidrivers (via CSI volumes)'],

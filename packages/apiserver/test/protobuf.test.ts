@@ -3,16 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t, { containing } from '@naru/testkit/tap';
 import { propertyRuns } from '@naru/testkit/scale';
-import {
-  apiVersionOf,
-  builtInResources,
-  configMaps as configMapResource,
-  newExpired,
-  schemaOf,
-  type FieldType,
-  type ModelSchema,
-} from '@naru/api';
-import { messageNameOf, ProtobufMessages } from '../src/protobuf/messages.ts';
+import { apiVersionOf, builtInResources, configMaps as configMapResource, newExpired, schemaOf } from '@naru/api';
 import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
 import { parseWithRawFields } from '../src/protobuf/raw-fields.ts';
 import { protobufEncoder } from '../src/server/handlers/protobuf-response.ts';
@@ -20,41 +11,7 @@ import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 import { decodeEvent } from './protobuf-events.ts';
 import { SchemaArbitrary } from './schema-arbitrary.ts';
 
-const { messages } = ProtobufMessages.load();
 const DEPTH_MAX = 7;
-
-/** The keys in JSON that a message has a field for. */
-function keysOf(schema: ModelSchema): ReadonlySet<string> {
-  const type = messages.named(messageNameOf(schema));
-  if (type === undefined) return new Set();
-  const keys = new Set<string>();
-  const add = (of: typeof type): void => {
-    const shape = messages.shapeOf(of);
-    for (const field of of.fieldsArray)
-      if (shape.inlined.has(field)) add(field.resolvedType as typeof type);
-      else keys.add(shape.keys.get(field) ?? field.name);
-  };
-  add(type);
-  return keys;
-}
-
-await t.test('every field of every built-in kind has a protobuf field', (t) => {
-  const models = new Set(builtInResources.map(({ model }) => model));
-  const missing: string[] = [];
-  for (const model of models) {
-    const schema = schemaOf(model);
-    if (schema === undefined) throw new Error(`no schema of ${model}`);
-    const keys = keysOf(schema);
-    for (const [name, field] of Object.entries(schema.fields)) {
-      if (!keys.has(name) && name !== 'kind' && name !== 'apiVersion') missing.push(`${model}.${name}`);
-      let type: FieldType = field;
-      while ('items' in type) type = type.items;
-      if ('ref' in type) models.add(type.ref);
-    }
-  }
-  t.same(missing, []);
-  t.end();
-});
 
 const properties = { a: { type: 'string', enum: ['', null], default: '' } };
 /** A CRD's schema is recursive and has unions, so random values of the field types would not do. */
@@ -73,7 +30,9 @@ const fixedFields: Readonly<Record<string, unknown>> = { openAPIV3Schema, subres
 
 const schemaArbitrary = new SchemaArbitrary({
   depthMax: DEPTH_MAX,
-  keysOf,
+  // Only the envelope has a kind's TypeMeta.
+  keysOf: ({ fields, gvk }) =>
+    new Set(Object.keys(fields).filter((each) => gvk === undefined || (each !== 'kind' && each !== 'apiVersion'))),
   field: (name) => (name in fixedFields ? fc.constant(fixedFields[name]) : undefined),
 });
 

@@ -37,8 +37,8 @@ await t.test('null in DeleteOptions means unset, and a wrong type deletes nothin
     ['{"preconditions":{"uid":null}}', 200],
     ['{"preconditions":null}', 200],
     ['null', 200],
-    ['{"preconditions":"uid"}', 500],
-    ['{"orphanDependents":"true"}', 500],
+    ['{"preconditions":"uid"}', 400],
+    ['{"orphanDependents":"true"}', 400],
     ['{"preconditions":{"uid":""}}', 409],
   ] as const;
   for (const [raw, code] of table) {

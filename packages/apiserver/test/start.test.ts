@@ -3,6 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { parseFlags, silentLogger, systemClock } from '@naru/component';
 import { TestAuthority, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { join } from 'node:path';
 import { Agent, request } from 'undici';
 import { ApiServer, apiserverFlags, readConfig, start, toOptions } from '../src/index.ts';
 import { ApiFixture, startStore, startVirtualStore, type Body } from './api-fixture.ts';
@@ -117,3 +118,24 @@ await t.test(
     }
   },
 );
+
+await t.test('the front proxy may share the client CA only if its names are listed', async (t) => {
+  const [one, other] = await Promise.all([TestAuthority.create('one'), TestAuthority.create('other')]);
+  const { cert, key } = await one.issue({ subject: [{ CN: ['apiserver'] }], hosts: ['127.0.0.1'] });
+  const dir = t.testdir({ cert, key, one: one.cert, other: other.cert, both: other.cert + one.cert });
+  const load = async (proxies: string, ...more: string[]) =>
+    await toOptions(
+      parseFlags(apiserverFlags, [
+        '--etcd-servers=http://127.0.0.1:1',
+        `--tls-cert-file=${join(dir, 'cert')}`,
+        `--tls-private-key-file=${join(dir, 'key')}`,
+        `--client-ca-file=${join(dir, 'one')}`,
+        `--requestheader-client-ca-file=${join(dir, proxies)}`,
+        '--requestheader-username-headers=X-Remote-User',
+        ...more,
+      ]),
+    );
+  await t.resolves(load('other'));
+  await t.resolves(load('both', '--requestheader-allowed-names=proxy'));
+  await t.rejects(load('both'), { message: /contain overlapping certificates/u });
+});

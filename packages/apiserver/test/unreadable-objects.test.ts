@@ -91,7 +91,8 @@ await t.test('the unsafe option needs its own verb, and is for one unreadable ob
     code: 422,
     message: containing('.gracePeriodSeconds'),
   });
-  t.match((await remove('/bad?dryRun=All')).body, { code: 422, message: containing('.dryRun') });
+  t.equal((await remove('/bad?dryRun=All')).status, 200);
+  t.equal((await api.request('GET', `${inDefault}/configmaps/bad`)).status, 500, 'a dry run deletes nothing');
   t.equal((await api.request('DELETE', `${inDefault}/configmaps/bad?${Object.keys(unsafe).join()}=true`)).status, 200);
 });
 

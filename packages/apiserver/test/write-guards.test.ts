@@ -302,7 +302,7 @@ await t.test('input that upstream would reject or drop causes a warning', async 
     updateStrategy: { rollingUpdate: { maxUnavailable: 2 } },
   };
   const sets = `${group('apps')}/statefulsets`;
-  t.match(await warningOf(post(sets, 's', { spec })), /stopSignal: not portable.*maxUnavailable: not portable/u);
+  t.match(await warningOf(post(sets, 's', { spec })), /^(?!.*maxUnavailable).*stopSignal: not portable/u);
   t.equal(await warningOf(patch(`${sets}/s`, { metadata: { labels } })), '', 'an update does not repeat the warning');
 
   const body = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 's' }, spec: { replicas: 3 } };

@@ -165,7 +165,7 @@ function validate(node: RuleNode, value: unknown, outer: Validation): void {
       old !== null &&
       node.rules.some(({ usesOldSelf, message }) => usesOldSelf || message !== undefined);
     const oldSelf = needsOld ? celOfSchema(old, node.schema) : undefined;
-    const input: RuleInput = { ...validation, self, oldSelf, type: node.schema.type };
+    const input: RuleInput = { ...validation, value, self, oldSelf, type: node.schema.type };
     for (const rule of node.rules) checkRule(rule, input);
   }
   if (Array.isArray(value) && node.items !== undefined) {
@@ -190,6 +190,8 @@ function validate(node: RuleNode, value: unknown, outer: Validation): void {
 }
 
 interface RuleInput extends Validation {
+  /** The JSON value, which `self` wraps. */
+  readonly value: unknown;
   readonly self: unknown;
   readonly oldSelf: unknown;
   readonly type: string | undefined;
@@ -235,9 +237,10 @@ function checkRule({ source, program, message, usesOldSelf }: CompiledRule, inpu
   }
   const kind = reasons[source.reason ?? ''] ?? 'FieldValueInvalid';
   const detail = messageOf(message, variables, budget) ?? shown;
-  // Forbidden and Required errors carry no value.
+  // Only a scalar is quoted, and never in a Forbidden or Required error.
   const isValueless = kind === 'FieldValueForbidden' || kind === 'FieldValueRequired';
-  fail(isValueless ? { type: kind, field: at, detail } : { ...fieldInvalid(at, type, detail), type: kind });
+  const value = isValueless || type === 'object' || type === 'array' ? undefined : input.value;
+  fail({ type: kind, field: at, detail, ...(value === undefined ? {} : { value }) });
 }
 
 function joined(path: string, fieldPath: string): string {

@@ -37,8 +37,13 @@ export function celNamesOf(name: string): string[] {
 /** Adds the fields that rules can always access on a resource root: `apiVersion`, `kind`, `metadata.name` and `generateName`. */
 export function withMetadata(schema: JsonSchema): JsonSchema {
   const text: JsonSchema = { type: 'string' };
-  const metadata: JsonSchema = { type: 'object', properties: { name: text, generateName: text } };
   const { apiVersion, kind, metadata: own } = schema.properties ?? {};
+  const upTo = (field: string, max: number): JsonSchema => ({
+    ...text,
+    maxLength: Math.min(own?.properties?.[field]?.maxLength ?? max, max),
+  });
+  const properties = { name: upTo('name', 253), generateName: upTo('generateName', 252) };
+  const metadata: JsonSchema = { type: 'object', properties };
   // As upstream, a schema that declares all four keeps its own declarations.
   const declared = [apiVersion, kind, own?.properties?.['name'], own?.properties?.['generateName']];
   if (declared.every((each) => each !== undefined)) return schema;

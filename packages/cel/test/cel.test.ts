@@ -229,15 +229,13 @@ await t.test('the validation rules of a schema are evaluated, with transition ru
     (rules?.(object(spec, name), old === undefined ? undefined : object(old)) ?? []).map(formatFieldError);
   const good = { min: 1, max: 2, ratio: 0, ports: [{ name: 'a', port: 5 }], labels: { a: 'x' }, name: 'n' };
   t.same(problems(good), []);
-  t.same(problems(good, undefined, 'v'), [
-    `<nil>: Invalid value: "object": failed rule: self.metadata.name.startsWith('w')`,
-  ]);
-  t.same(problems({ ...good, min: 3 }), ['spec.min: Invalid value: "object": min must not exceed max']);
-  t.same(problems({ ...good, max: 1 }, good), ['spec: Invalid value: "object": max was 2']);
-  t.same(problems({ ...good, name: 'm' }, good), ['spec.name: Invalid value: "string": immutable']);
-  t.same(problems({ ...good, ratio: 1 }), ['spec.ratio: Invalid value: "number": failed rule: self < 1.0']);
+  t.same(problems(good, undefined, 'v'), [`<nil>: Invalid value: failed rule: self.metadata.name.startsWith('w')`]);
+  t.same(problems({ ...good, min: 3 }), ['spec.min: Invalid value: min must not exceed max']);
+  t.same(problems({ ...good, max: 1 }, good), ['spec: Invalid value: max was 2']);
+  t.same(problems({ ...good, name: 'm' }, good), ['spec.name: Invalid value: "m": immutable']);
+  t.same(problems({ ...good, ratio: 1 }), ['spec.ratio: Invalid value: 1: failed rule: self < 1.0']);
   t.same(problems({ ...good, labels: { k: 'bad' } }), [
-    'spec.labels[k]: Invalid value: "string": failed rule: self != "bad"',
+    'spec.labels[k]: Invalid value: "bad": failed rule: self != "bad"',
   ]);
   const moved = [
     { name: 'b', port: 1 },

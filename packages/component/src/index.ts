@@ -44,7 +44,9 @@ export { DynamicTls, renewServer, RenewedConnections } from './pki/dynamic-tls.t
 export { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, signJwt, verifyJwt, type Claims } from './pki/jwt.ts';
 export { encodePrivateKey, jwsAlgorithmOf, parseServiceAccountKey, parseServiceAccountPublicKeys } from './pki/keys.ts';
 export { needsRenewal } from './pki/renewal.ts';
-export { requestProblem } from './pki/request-signature.ts';
+export { keyPairProblem } from './pki/key-pair-problem.ts';
+export { certificateIn, dnsNamesOf, encodePem, hasCaBit, pemBlocks } from './pki/pem.ts';
+export { emptyRequestOf, publicKeyOfRequest, requestProblem, signatureProblem } from './pki/request-signature.ts';
 export {
   certificatesOf,
   checkTls,

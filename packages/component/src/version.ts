@@ -2,7 +2,7 @@
 export const naruVersion = '0.4.0';
 
 /** The Kubernetes minor release whose API naru implements. */
-export const kubernetesRelease = { major: '1', minor: '36' } as const;
+export const kubernetesRelease = { major: '1', minor: '37' } as const;
 
 export const kubernetesVersion = `v${kubernetesRelease.major}.${kubernetesRelease.minor}.0`;
 

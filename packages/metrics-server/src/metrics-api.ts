@@ -1,4 +1,4 @@
-/** Serves metrics.k8s.io/v1beta1 to the API server's aggregation layer. */
+/** Serves metrics.k8s.io, whose two versions are equal, to the API server's aggregation layer. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   namespaceOf,
@@ -19,16 +19,14 @@ import {
 } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import type { Clock } from '@naru/component';
-import { apiVersion, newNodeMetrics, newPodMetrics } from './plan/usage.ts';
+import { newNodeMetrics, newPodMetrics } from './plan/usage.ts';
 import type { Scraper } from './scraper.ts';
 
 const group = 'metrics.k8s.io';
-const root = `/apis/${apiVersion}`;
 
 const resourceList = {
   kind: 'APIResourceList',
   apiVersion: 'v1',
-  groupVersion: apiVersion,
   resources: [
     { name: 'nodes', singularName: '', namespaced: false, kind: 'NodeMetrics', verbs: ['get', 'list'] },
     { name: 'pods', singularName: '', namespaced: true, kind: 'PodMetrics', verbs: ['get', 'list'] },
@@ -65,10 +63,10 @@ export class MetricsApi {
 
   #answer({ method = 'GET', url = '/' }: IncomingMessage): unknown {
     const { pathname, searchParams } = new URL(url, 'https://host');
-    if (pathname === root) return resourceList;
-    const [, rest = ''] = pathname.split(`${root}/`);
+    const [, apiVersion = '', rest] = /^\/apis\/(metrics\.k8s\.io\/v1(?:beta1)?)(?:\/(.*))?$/u.exec(pathname) ?? [];
+    if (apiVersion !== '' && rest === undefined) return { ...resourceList, groupVersion: apiVersion };
     const [, namespace, resource = '', name] =
-      /^(?:namespaces\/([^/]+)\/)?(nodes|pods)(?:\/([^/]+))?$/u.exec(rest) ?? [];
+      /^(?:namespaces\/([^/]+)\/)?(nodes|pods)(?:\/([^/]+))?$/u.exec(rest ?? '') ?? [];
     const isThere = resource === 'pods' ? name === undefined || namespace !== undefined : namespace === undefined;
     if (resource === '' || !isThere) throw newNotFound({ group: '', resource: 'path' }, pathname);
     if (method !== 'GET') throw newMethodNotSupported({ group, resource }, method.toLowerCase());
@@ -80,7 +78,7 @@ export class MetricsApi {
       const object = isNode ? this.#nodes.get('', name) : this.#pods.get(namespace ?? '', name);
       const metrics = object === undefined ? undefined : this.#metricsOf(object, isNode);
       if (metrics === undefined) throw newNotFound({ group, resource }, isNode ? name : `${namespace}/${name}`);
-      return metrics;
+      return { ...metrics, apiVersion };
     }
     const labels = parseLabelSelector(searchParams.get('labelSelector') ?? '');
     const fields = parseFieldSelector(searchParams.get('fieldSelector') ?? '');
@@ -93,8 +91,8 @@ export class MetricsApi {
       .filter((each) =>
         fields.matches((field) => (field === 'metadata.namespace' ? namespaceOf(each) : each.metadata.name)),
       )
-      .map((each) => this.#metricsOf(each, isNode))
-      .filter((each) => each !== undefined);
+      .flatMap((each) => this.#metricsOf(each, isNode) ?? [])
+      .map((each) => ({ ...each, apiVersion }));
     return { kind: isNode ? 'NodeMetricsList' : 'PodMetricsList', apiVersion, metadata: {}, items };
   }
 

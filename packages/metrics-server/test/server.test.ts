@@ -106,14 +106,15 @@ async function ask(
   path: string,
   identity: object = frontProxy,
   host = '127.0.0.1',
+  version = 'v1beta1',
 ): Promise<{ readonly status: number; readonly body: unknown }> {
-  const { spec } = await client.get(apiServices, 'v1beta1.metrics.k8s.io');
+  const { spec } = await client.get(apiServices, `${version}.metrics.k8s.io`);
   const ca = Buffer.from(spec?.caBundle ?? '', 'base64').toString();
   const agent = new Agent({
     connect: { ...trustedAuthorities(ca), servername: 'metrics-server.kube-system.svc', ...identity },
   });
   try {
-    const url = `https://${host}:${spec?.service?.port}/apis/metrics.k8s.io/v1beta1${path}`;
+    const url = `https://${host}:${spec?.service?.port}/apis/metrics.k8s.io/${version}${path}`;
     const { statusCode, body } = await request(url, { dispatcher: agent });
     return { status: statusCode, body: await body.json() };
   } finally {
@@ -141,6 +142,14 @@ await t.test('it registers with the aggregation layer, and serves pod and node m
     items: [{ metadata: { name: 'web-1' }, containers: [{ name: 'web', usage: { memory: '2Ki' } }] }],
   });
   t.match((await ask('/nodes/node-1')).body, { window: '10s', usage: { cpu: '500000000n', memory: '4Ki' } });
+});
+
+await t.test('v1 serves the same metrics', async (t) => {
+  const askV1 = async (path: string) => (await ask(path, frontProxy, undefined, 'v1')).body;
+  const apiVersion = 'metrics.k8s.io/v1';
+  t.match(await askV1(''), { groupVersion: /v1$/u });
+  t.match(await askV1('/nodes'), { apiVersion: /v1$/u, items: [{ apiVersion: /v1$/u, usage: { memory: '4Ki' } }] });
+  t.equal(((await askV1('/nodes/node-1')) as { apiVersion: string }).apiVersion, apiVersion);
 });
 
 await t.test('unknown pods, unsupported selectors and unauthenticated clients are rejected', async (t) => {
@@ -241,4 +250,5 @@ await t.test('the APIService is left alone if the Service has a selector', async
   const updated = await client.update(apiServices, changed as typeof before);
   await settle();
   t.same(await client.get(apiServices, 'v1beta1.metrics.k8s.io'), updated);
+  await t.rejects(client.get(apiServices, 'v1.metrics.k8s.io'), { code: 404 }, 'the other server may lack v1');
 });

@@ -1,11 +1,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readOrEmpty } from './read-or-empty.ts';
+import { isInUserNamespace } from './user-namespace.ts';
 
 /** The files by which Docker, Podman and systemd mark a container. */
 const containerMarkers = ['.dockerenv', 'run/.containerenv', 'run/systemd/container'];
-/** The initial user namespace maps all IDs to themselves. */
-const initialUidMap = /^\s*0\s+0\s+4294967295\s*$/u;
 
 /** Whether the kernel enforces AppArmor profiles, and this process sees its interface. `root` is the root directory. */
 export function isAppArmorEnabled(root = '/'): boolean {
@@ -20,7 +19,7 @@ export function canLoadAppArmorProfiles(root = '/'): boolean {
   return (
     isAppArmorEnabled(root) &&
     existsSync(join(root, 'sbin/apparmor_parser')) &&
-    initialUidMap.test(readOrEmpty(join(root, 'proc/self/uid_map'))) &&
+    !isInUserNamespace(root) &&
     !containerMarkers.some((marker) => existsSync(join(root, marker)))
   );
 }

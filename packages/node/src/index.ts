@@ -49,3 +49,4 @@ export { BULK_TIMEOUT_MS, ProgramError, runProgram, streamProgram, tryProgramSyn
 
 // Released exports that have moved. Import them from @naru/api.
 export { DEFAULT_REGISTRY, locateImage, parseImage } from '@naru/api/image-reference';
+export { isInUserNamespace } from './user-namespace.ts';

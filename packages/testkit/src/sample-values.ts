@@ -91,7 +91,11 @@ export function sampleValue(name: string, field: FieldSchema, sample: Sample): u
   switch (field.type) {
     case 'string':
       if (!isValid) return `!${i}`;
-      return stringsByName.find(([pattern]) => pattern.test(name))?.[1](i) ?? field.enum?.[0] ?? `n${i}`;
+      return (
+        stringsByName.find(([pattern]) => pattern.test(name))?.[1](i) ??
+        (field.enum ?? field.knownValues)?.[0] ??
+        `n${i}`
+      );
     case 'integer':
     case 'number':
     case 'IntOrString':

@@ -74,7 +74,15 @@ export const admissionComparison: Comparison<CorpusRequest, Json> = {
   requests: admissionRequests,
   observe,
   check(t, exchanges) {
-    for (const { request, ours, upstream } of exchanges) t.strictSame(ours, upstream, request.name);
+    for (const { request, ours, upstream } of exchanges)
+      // Since 1.37, webhooks do not see access and token reviews (kubernetes/kubernetes#140019).
+      if (request.path.endsWith('reviews'))
+        t.strictSame(
+          [ours['status'], ours['warning'], ours['reviews']],
+          [upstream['status'], upstream['warning'], {}],
+          request.name,
+        );
+      else t.strictSame(ours, upstream, request.name);
     t.match(
       exchanges.find(({ request }) => request.name === 'patch a scale')?.ours,
       {

@@ -7,11 +7,12 @@ import { join } from 'node:path';
 import { componentMain, eventually, freePort, startStore } from '@naru/testkit';
 import { Agent, request as send } from 'undici';
 import { CertificateAuthority } from '../../../packages/naru/src/pki/certificate-authority.ts';
-import { ensureKubernetes } from '../../../scripts/programs.ts';
 import { apiserverFlags } from '../apiserver-flags.ts';
 import type { Side } from '../comparison.ts';
+import { nextVersionFlags, noTranslation, translationOf } from '../next-version.ts';
+import { ORACLE_VERSION, oracleProgram } from '../oracle.ts';
 import { decodeBody, decodeFrames, encodeBody, protobufType } from './protobuf-exchange.ts';
-import { bodyText, Memory, MUTATION_VERSION, type Answer, type CorpusRequest, type Json } from './request.ts';
+import { bodyText, Memory, type Answer, type CorpusRequest, type Json } from './request.ts';
 
 /** kube-apiserver can take over a minute to start while other tests share the cores. */
 const READY_DEADLINE_MS = 180_000;
@@ -25,14 +26,8 @@ const tokens = [
   'ann,ann,ann,"auditors,developers"',
 ].join('\n');
 
-/** Enables what Kubernetes 1.36 has by default. */
-const withMutations = [
-  '--feature-gates=MutatingAdmissionPolicy=true',
-  '--runtime-config=admissionregistration.k8s.io/v1beta1=true',
-];
 /** Turns off what naru enables by default and Kubernetes does not. */
 const upstreamDefaults = ['--feature-gates=ContainerStopSignals=false'];
-const mutationVersions: Readonly<Record<Side, string>> = { ours: 'v1', upstream: 'v1beta1' };
 
 function flagsOf(side: Side, place: { port: number; etcdServers: string; dir: string }): string[] {
   return [
@@ -40,12 +35,16 @@ function flagsOf(side: Side, place: { port: number; etcdServers: string; dir: st
     '--allow-privileged',
     // Without it, kube-apiserver does not start in a network namespace that has no default route.
     '--advertise-address=192.0.2.1',
-    ...(side === 'upstream' ? withMutations : upstreamDefaults),
+    ...(side === 'upstream' ? nextVersionFlags : upstreamDefaults),
   ];
 }
 
 /** The configuration that kube-apiserver's recorded answers depend on. */
-export const upstreamSetup = { tokens, flags: flagsOf('upstream', { port: 0, etcdServers: '', dir: '' }) };
+export const upstreamSetup = {
+  version: ORACLE_VERSION,
+  tokens,
+  flags: flagsOf('upstream', { port: 0, etcdServers: '', dir: '' }),
+};
 
 /** Generated once, because an RSA key takes a while. */
 let files: Promise<Readonly<Record<string, string>>> | undefined;
@@ -86,9 +85,7 @@ async function startServer(
 ): Promise<AsyncDisposable> {
   await using stack = new AsyncDisposableStack();
   const [program, ...args] =
-    side === 'ours'
-      ? [process.execPath, componentMain('apiserver')]
-      : [join((await ensureKubernetes()) ?? '', 'kube-apiserver')];
+    side === 'ours' ? [process.execPath, componentMain('apiserver')] : [oracleProgram('kube-apiserver')];
   const child = spawn(program, [...args, ...flags], { stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   for (const stream of [child.stdout, child.stderr])
@@ -117,14 +114,14 @@ export class ApiserverUnderTest implements AsyncDisposable {
   readonly storeUrl: string;
   /** The values of the `{{…}}` placeholders in requests. */
   readonly memory = new Memory();
-  readonly #mutationVersion: string;
+  readonly #side: Side;
   readonly #agent = new Agent({ allowH2: false, connect: { rejectUnauthorized: false }, bodyTimeout: 0 });
   #port = 0;
   #resources: AsyncDisposable | undefined;
 
   private constructor(side: Side, { dir, storeUrl }: { dir: string; storeUrl: string }) {
     this.dir = dir;
-    this.#mutationVersion = mutationVersions[side];
+    this.#side = side;
     this.storeUrl = storeUrl;
   }
 
@@ -176,9 +173,11 @@ export class ApiserverUnderTest implements AsyncDisposable {
 
   async #once(request: CorpusRequest): Promise<Answer> {
     const { token = 'secret', type = 'application/json' } = request;
-    const body = bodyText(request, this.memory)?.replaceAll(MUTATION_VERSION, this.#mutationVersion);
+    const { toBeta, toStable } = this.#side === 'upstream' ? translationOf(request.path) : noTranslation;
+    const stable = bodyText(request, this.memory);
+    const body = stable === undefined ? undefined : toBeta(stable);
     const watch = request.events === undefined ? {} : { signal: AbortSignal.timeout(WATCH_DEADLINE_MS) };
-    const path = this.memory.fill(request.path).replaceAll(MUTATION_VERSION, this.#mutationVersion);
+    const path = toBeta(this.memory.fill(request.path));
     const isProtobuf = request.encoding === 'protobuf';
     const encoded = isProtobuf && body !== undefined && type === 'application/json' ? encodeBody(body) : undefined;
     const answer = await send(this.url + path, {
@@ -203,15 +202,10 @@ export class ApiserverUnderTest implements AsyncDisposable {
     const isEncoded = contentType.startsWith(protobufType);
     if (request.events !== undefined && status === 200) {
       const lines = isEncoded ? decodeFrames(answer.body) : answer.body;
-      return { status, headers, body: await readEvents(lines, request.events) };
+      return { status, headers, body: JSON.parse(toStable(JSON.stringify(await readEvents(lines, request.events)))) };
     }
     const bytes = Buffer.from(await answer.body.arrayBuffer());
-    const given = isEncoded && bytes.length > 0 ? decodeBody(bytes) : bytes.toString();
-    const isOfMutations = request.path.includes(MUTATION_VERSION);
-    const groupVersion = /admissionregistration\.k8s\.io\/v1(beta1)?/gu;
-    const text = isOfMutations
-      ? given.replaceAll(groupVersion, `admissionregistration.k8s.io/${MUTATION_VERSION}`)
-      : given;
+    const text = toStable(isEncoded && bytes.length > 0 ? decodeBody(bytes) : bytes.toString());
     return { status, headers, body: parse(text, isEncoded ? 'application/json' : contentType) };
   }
 

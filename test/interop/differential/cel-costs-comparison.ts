@@ -104,7 +104,7 @@ async function observe(side: Side, requests: readonly Batch[], log: (line: strin
   await using server = await ApiserverUnderTest.start(side);
   const answers = [];
   for (const [i, batch] of requests.entries()) {
-    // 1.34 allows cel-go's list functions only in stored rules, so the CRD is written to etcd and then changed.
+    // Upstream allows its newest functions only in stored rules, so the CRD is written to etcd and then changed.
     const crd = new CrdFixture(`Cost${i}`);
     const stored = crd.definition([version(object({ old: schemaOf(batch) }))], {}, { uid: `cost-${i}` });
     const [key, value] = [

@@ -10,13 +10,18 @@ const BATCH_RULES = 200;
 
 /** Rules that only naru accepts. */
 const acceptedByNaru = [
-  // The list functions are newer than 1.34. Upstream does not enable `cel.bind`.
-  /\.(distinct|flatten|reverse|slice|sort|sortBy)\(|cel\.bind/u,
+  // Upstream does not enable `cel.bind`.
+  /cel\.bind/u,
+  // Rules that earlier releases stored may call these on operands that upstream refuses.
+  /self\.s\.reverse\(|\.(flatten|sortBy)\(/u,
   // An operand has no static type, so naru finds an error only when it evaluates the rule.
   /self\.l?x\b|null|\[\]|\{\}/u,
   // naru checks the arguments of `format` at evaluation.
   /\.format\(/u,
 ];
+
+/** Rules that only naru refuses: it knows that sorting values without a static type gives a list, which they compare with a scalar. */
+const refusedByNaru = /^\(self\.l?x\.sort.*\) == /u;
 
 interface Cause {
   readonly reason: string;
@@ -75,7 +80,11 @@ export const celTypesComparison: Comparison<Batch, readonly (number | string)[]>
     const [ours, upstream] = [refusedBy('ours'), refusedBy('upstream')];
     const both = ours.intersection(upstream).size;
     t.ok(both > 10_000 && typedRules.length - both > 1000, `both refuse ${both} of ${typedRules.length}`);
-    t.same([...ours.difference(upstream)], [], 'refused only by naru');
+    t.same(
+      [...ours.difference(upstream)].filter((rule) => !refusedByNaru.test(rule)),
+      [],
+      'refused only by naru',
+    );
     t.same(
       [...upstream.difference(ours)].filter((rule) => !acceptedByNaru.some((each) => each.test(rule))),
       [],

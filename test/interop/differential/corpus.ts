@@ -17,6 +17,7 @@ import { patchRequests } from './patch-requests.ts';
 import { podRequests } from './pod-requests.ts';
 import { podRuleRequests } from './pod-rule-requests.ts';
 import { policySamples } from './policy-samples.ts';
+import { promotedSamples } from './promoted-samples.ts';
 import { QUOTA_NAMESPACE, quotaRequests } from './quota-requests.ts';
 import type { CorpusRequest } from './request.ts';
 import { removedVersionRequests } from './removed-version-requests.ts';
@@ -25,6 +26,7 @@ import { ruleRequests } from './rule-requests.ts';
 import { serverRequests } from './server-requests.ts';
 import { statusRequests } from './status-requests.ts';
 import { withTypeMeta } from './type-meta.ts';
+import { warningRequests } from './warning-requests.ts';
 import { yamlRequests } from './yaml-requests.ts';
 import { zeroValueRequests } from './zero-value-requests.ts';
 
@@ -49,7 +51,7 @@ const samples = [...workloadSamples, ...policySamples, ...newerSamples];
 /** Every request, in the order in which it is sent. */
 export const corpus: readonly CorpusRequest[] = [
   ...namespace(NAMESPACE),
-  ...samples.flatMap(requestsOf),
+  ...[...samples, ...promotedSamples].flatMap(requestsOf),
   ...[...podRequests, ...accessRequests, ...serverRequests].map(withTypeMeta),
   ...namespace(APPLY_NAMESPACE),
   ...applyRequests,
@@ -69,6 +71,7 @@ export const corpus: readonly CorpusRequest[] = [
   ...customResourceRequests,
   ...statusRequests,
   ...celLiteralRequests,
+  ...warningRequests,
   ...resourceVersionRequests,
   ...samples.flatMap(removedVersionRequests),
   ...namespace(QUOTA_NAMESPACE),

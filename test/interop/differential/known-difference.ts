@@ -4,7 +4,7 @@ import type { Difference } from './compare.ts';
 export interface KnownDifference {
   readonly reason: string;
   /**
-   * `newer`: Kubernetes 1.36 responds like naru, and 1.34 does not. `go`: an effect of Go's types, decoders or printers.
+   * `newer`: the version that naru serves responds like naru, and the oracle does not. `go`: an effect of Go's types, decoders or printers.
    * `choice`: naru differs on purpose. `lacking`: naru should respond like upstream.
    */
   readonly why: 'newer' | 'go' | 'choice' | 'lacking';

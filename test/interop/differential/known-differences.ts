@@ -69,29 +69,9 @@ const behaviour: readonly KnownDifference[] = [
       /^persistentvolumeclaims: (apply (again|with force|less)|delete what was applied|watch all that happened)$/u,
   },
   {
-    reason:
-      'Kubernetes 1.36 has no types for autoscaling/v2beta1 (kubernetes/kubernetes#135615), so it cannot convert such a patch.',
-    why: 'newer',
-    at: /^(outcome|message|headers\.warning)$/u,
-    request: /^versions: HorizontalPodAutoscaler v[12] as autoscaling\/v2beta1$/u,
-  },
-  {
     reason: 'Each server reports its own version and build.',
     why: 'choice',
     at: /^body\.(minor|git\w+|goVersion|compiler|buildDate|emulation\w+|minCompatibility\w+)$/u,
-  },
-  {
-    reason: 'MutatingAdmissionPolicies are stable since 1.36.',
-    why: 'newer',
-    at: /\.versions$/u,
-    request: /^parts: aggregated discovery$/u,
-    ours: /"mutatingadmissionpolicies"/u,
-  },
-  {
-    reason: 'The name of a Service is a DNS-1123 label since 1.36.',
-    why: 'newer',
-    at: /^message$/u,
-    request: /^services: create with a bad name$/u,
   },
   {
     reason: 'The servers list different health checks and diagnostic paths.',
@@ -119,17 +99,26 @@ const rules: readonly KnownDifference[] = [
 
 const definitions: readonly KnownDifference[] = [
   {
-    reason: 'The status and conditions of a CRD have an observedGeneration since 1.36.',
-    why: 'newer',
+    reason:
+      'naru sets the observedGeneration of a CRD’s status and conditions. Upstream has the fields, but leaves them empty.',
+    why: 'choice',
     at: /[.:]observedGeneration$/u,
     request: /^(custom|rules|crd \w+): /u,
     upstream: /^null$/u,
   },
   {
-    reason: 'The ranges of the numeric formats are enforced since 1.36.',
-    why: 'newer',
-    at: /^outcome$/u,
-    request: /^crd formats: create with a large (int32|float)$/u,
+    reason: 'Upstream reports a number that is no integer twice, the second time by its format.',
+    why: 'go',
+    at: /^message$/u,
+    ours: /in body must be of type integer: /u,
+    upstream: /Checked value must be of type integer/u,
+  },
+  {
+    reason: 'Upstream names the Go types of a float that is too large for an integer.',
+    why: 'go',
+    at: /^message$/u,
+    ours: /in body must be of type integer: "number"/u,
+    upstream: /in body must be of type int64: "float64"/u,
   },
   {
     reason: 'The servers name different Go types and fields in these decoding errors.',
@@ -151,7 +140,59 @@ const definitions: readonly KnownDifference[] = [
   },
 ];
 
+/** Changes of Kubernetes 1.37 that the oracle has no feature gate for. */
+const newer: readonly KnownDifference[] = [
+  {
+    reason: 'A HorizontalPodAutoscaler has a generation (kubernetes/kubernetes#138228).',
+    why: 'newer',
+    at: /metadata\.generation$/u,
+    request: /horizontalpodautoscaler/iu,
+    upstream: /^null$/u,
+  },
+  {
+    reason: 'A CSINode has a status, whose only field is alpha (kubernetes/kubernetes#140194).',
+    why: 'newer',
+    at: /\.status$/u,
+    request: /csinode/iu,
+    ours: /^\{\}$/u,
+  },
+  {
+    reason:
+      'Pod-level resources are completed after admission, so nobody owns the result (PodLevelResourcesFixDefaulting).',
+    why: 'newer',
+    at: /^body\.metadata\.managedFields\..*f:spec\.f:resources\./u,
+    request: /pod-level/u,
+  },
+  {
+    reason: 'The oracle serves the newly stable kinds in beta versions.',
+    why: 'newer',
+    at: /^body\.items\[\d+\]\.versions/u,
+    request: /^parts: aggregated discovery$/u,
+    upstream: /v1beta\d/u,
+  },
+  {
+    reason: 'A PodCertificateRequest of v1 always needs its stub (kubernetes/kubernetes#139579).',
+    why: 'newer',
+    at: /^message$/u,
+    upstream: /exactly one of \(stubPKCS10Request\)/u,
+  },
+  {
+    reason:
+      'An apply that empties a map or list of a custom resource sets it to null. Only 1.36.0 to 1.36.2 differ (kubernetes/kubernetes#140294).',
+    why: 'newer',
+    at: /^(outcome|body\.spec)/u,
+    request: /^crd blanks: apply (empty|null) (nullable|strict|map|list)/u,
+  },
+];
+
 const chance: readonly KnownDifference[] = [
+  {
+    reason: 'Upstream lists Events from etcd, where its own controllers may have added one.',
+    why: 'go',
+    at: /^body\.metadata\.continue$/u,
+    request: /^events(\.events\.k8s\.io)?: list a page$/u,
+    sometimes: true,
+  },
   {
     reason:
       'On either server, the CRD finalizer owns this time only if it runs in a later second than the deletion that first set it.',
@@ -208,7 +249,7 @@ const optionsAndPatches: readonly KnownDifference[] = [
   },
   {
     reason:
-      'Kubernetes 1.34 panics and closes the connection when a JSON Patch tests a missing field without a value. naru refuses the patch.',
+      'Upstream panics and closes the connection when a JSON Patch tests a missing field without a value. naru refuses the patch.',
     why: 'go',
     at: /^outcome$/u,
     request: /^patches: json +\[\{"op":"test","path":"[^"]+none"\}\]$/u,
@@ -221,6 +262,7 @@ export const knownDifferences: readonly KnownDifference[] = [
   ...behaviour,
   ...rules,
   ...definitions,
+  ...newer,
   ...chance,
   ...optionsAndPatches,
 ];

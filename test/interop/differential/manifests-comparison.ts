@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { ClusterError, startCluster, type ClusterObject } from '@naru/naru';
 import { runProgram } from '@naru/testkit';
-import { ensureUpstreamKubectl } from '../../../scripts/programs.ts';
+import { oracleProgram } from '../oracle.ts';
 import type { Comparison, Side } from '../comparison.ts';
 import { ApiserverUnderTest, upstreamSetup } from './apiserver-under-test.ts';
 
@@ -156,7 +156,7 @@ async function askNaru(cases: readonly Case[]): Promise<Answer[]> {
 
 async function askKubectl(cases: readonly Case[], log: (line: string) => void): Promise<Answer[]> {
   await using server = await ApiserverUnderTest.start('upstream');
-  const kubectl = (await ensureUpstreamKubectl()) ?? '';
+  const kubectl = oracleProgram('kubectl');
   const access = [
     '--kubeconfig=/dev/null',
     `--server=${server.url}`,

@@ -1,8 +1,8 @@
-/** MutatingAdmissionPolicies. Upstream still serves them in v1beta1, so MUTATION_VERSION stands for each server's version. */
+/** MutatingAdmissionPolicies. */
 import { NAMESPACE } from './kind-samples.ts';
-import { MUTATION_VERSION, type CorpusRequest, type Json } from './request.ts';
+import type { CorpusRequest, Json } from './request.ts';
 
-const group = `admissionregistration.k8s.io/${MUTATION_VERSION}`;
+const group = 'admissionregistration.k8s.io/v1';
 const policies = `/apis/${group}/mutatingadmissionpolicies`;
 const bindings = `/apis/${group}/mutatingadmissionpolicybindings`;
 const configMaps = `/api/v1/namespaces/${NAMESPACE}/configmaps`;

@@ -2,12 +2,13 @@
 import { isJsonObject, parseJson } from '@naru/api';
 import { decodeEvent } from '../../../packages/apiserver/test/protobuf-events.ts';
 import { protobufCodec } from '../../../packages/apiserver/src/protobuf/protobuf-codec.ts';
+import { betaResources } from '../next-version.ts';
 
 export const protobufType = 'application/vnd.kubernetes.protobuf';
 
 const FRAME_HEAD_BYTES = 4;
-/** Kubernetes 1.34 serves MutatingAdmissionPolicies as v1beta1, with the fields of v1. */
-const aliases = new Map([['admissionregistration.k8s.io/v1beta1', 'admissionregistration.k8s.io/v1']]);
+/** These versions have the fields of v1. */
+const aliases = new Map(Object.values(betaResources).map(([group, version]) => [`${group}/${version}`, `${group}/v1`]));
 
 /** Returns undefined for a body that protobuf cannot express, such as a custom resource or malformed JSON. */
 export function encodeBody(json: string): Buffer | undefined {
@@ -30,7 +31,7 @@ export async function* decodeFrames(stream: AsyncIterable<Buffer>): AsyncGenerat
     rest = Buffer.concat([rest, chunk]);
     while (rest.length >= FRAME_HEAD_BYTES && rest.length >= FRAME_HEAD_BYTES + rest.readUInt32BE(0)) {
       const end = FRAME_HEAD_BYTES + rest.readUInt32BE(0);
-      yield Buffer.from(`${JSON.stringify(decodeEvent(rest.subarray(FRAME_HEAD_BYTES, end)))}\n`);
+      yield Buffer.from(`${JSON.stringify(decodeEvent(rest.subarray(FRAME_HEAD_BYTES, end), aliases))}\n`);
       rest = rest.subarray(end);
     }
   }

@@ -33,9 +33,6 @@ export interface Answer {
   readonly body: unknown;
 }
 
-/** Stands for the version in which a server has MutatingAdmissionPolicies: 1.34 has them in v1beta1. */
-export const MUTATION_VERSION = 'mutation-version';
-
 /** Loosely typed, because samples have any shape. */
 export interface Json {
   readonly [field: string]: unknown;

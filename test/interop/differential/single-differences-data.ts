@@ -11,11 +11,6 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'jobs.batch: create with a selector of its own @ message',
   // Both return 404 for the missing Node. Upstream's message calls it a pod.
   'pods: a budget that allows nothing @ message',
-  // Kubernetes 1.34 always gives the numbers of healthy pods. naru gives the budget's own reason, as 1.36 does.
-  'pods: evict a guarded one with a budget without a limit @ body.details.causes[].message',
-  'pods: evict a guarded one with a budget without a limit, when unready @ body.details.causes[].message',
-  'pods: evict a guarded one with a budget that failed to sync @ body.details.causes[].message',
-  'pods: evict a guarded one with a budget with another reason @ body.details.causes[].message',
   // Upstream stores a Pod's zero grace period before it removes the Pod, so watchers get one more MODIFIED event.
   'pods: watch its life @ body',
   // Upstream treats a request without credentials as system:anonymous (403). In naru, anonymous access is off by default (401).
@@ -26,14 +21,12 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'server: /healthz/ping @ headers.x-content-type-options',
   // Upstream refuses HEAD with 405. naru handles it like GET, as earlier releases did, so existence checks keep working.
   'server: head of a collection @ outcome',
-  // Kubernetes 1.34 states the limit in characters. naru states it in bytes, as 1.36 does.
-  'server: a long name @ message',
   // Both return 500. Upstream names the path of the value, naru the Go struct field.
   'server: apply a bad type @ message',
   // If no manager owns the replicas, upstream attributes them to before-first-apply and returns 409 unless the apply is forced.
   // naru applies the Scale, as earlier releases did, so clients that scale this way keep working.
   'apply: the scale @ outcome',
-  // Kubernetes 1.34 fails with 500 on this valid apply of a custom resource's Scale. naru applies it.
+  // Upstream fails with 500 on this valid apply of a custom resource's Scale. naru applies it.
   'crd herds: apply the scale @ outcome',
   // In the conflict, upstream names the Scale's API version, and naru that of the custom resource.
   'crd herds: apply the scale with a conflict @ message',

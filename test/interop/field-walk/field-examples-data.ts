@@ -60,6 +60,10 @@ export const examples: Readonly<Record<string, unknown>> = {
   V1AppArmorProfile: { type: 'RuntimeDefault' },
   V1CELDeviceSelector: { expression: 'true' },
   V1ClusterTrustBundleProjection: { name: 'b' },
+  V1PodCertificateProjection: { signerName: 'example.com/s', keyType: 'ED25519', keyPath: 'key' },
+  'V1ClusterTrustBundleProjection.signerName': 'example.com/s',
+  userAnnotations: { 'example.com/a': 'b' },
+  unverifiedUserAnnotations: { 'example.com/a': 'b' },
   V1ConfigMapEnvSource: { name: 'm' },
   V1ConfigMapKeySelector: { name: 'm' },
   V1ConfigMapProjection: { name: 'm' },
@@ -175,6 +179,7 @@ const fieldsOf = (model: string, ...except: string[]): string[] =>
 
 /** The fields of a model that exclude each other. */
 export const unions: Readonly<Record<string, readonly string[]>> = {
+  V1ClusterTrustBundleProjection: ['name', 'signerName'],
   ...Object.fromEntries(
     [
       'FlowcontrolV1Subject',
@@ -208,6 +213,7 @@ export const unions: Readonly<Record<string, readonly string[]>> = {
 
 /** The other fields of the same model that a field requires. */
 export const siblings: Readonly<Record<string, Json>> = {
+  'V1ClusterTrustBundleProjection.labelSelector': { name: undefined, signerName: 'example.com/s' },
   'FlowcontrolV1Subject.group': { kind: 'Group' },
   'FlowcontrolV1Subject.serviceAccount': { kind: 'ServiceAccount' },
   'V1AppArmorProfile.localhostProfile': { type: 'Localhost' },

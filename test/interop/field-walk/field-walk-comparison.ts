@@ -1,10 +1,9 @@
-/** Tries boundary values in every field of every kind. Both servers must accept the same requests and produce the same objects. */
+/** Tries boundary values in every field of every kind. Both servers must accept the same requests, and give the same objects and warnings. */
 import { writeFileSync } from 'node:fs';
 import type { Comparison, Side } from '../comparison.ts';
 import { ApiserverUnderTest, upstreamSetup } from '../differential/apiserver-under-test.ts';
 import { findingsOf, withoutMessage } from './findings.ts';
 import { subjects } from './subjects.ts';
-import { upstreamFlags } from './version-differences-data.ts';
 import { planOf, runPlan, type Outcome, type Plan } from './walk.ts';
 
 const SHOWN_MAX = 20;
@@ -29,7 +28,7 @@ const fieldPlans = subjects.flatMap((subject): FieldPlan[] => {
 });
 
 async function observe(side: Side, fields: readonly FieldPlan[], log: (line: string) => void): Promise<Outcome[][]> {
-  await using server = await ApiserverUnderTest.start(side, side === 'upstream' ? upstreamFlags : []);
+  await using server = await ApiserverUnderTest.start(side);
   const answers: Outcome[][] = [];
   for (const [subject, plans] of Map.groupBy(fields, (each) => each.subject)) {
     const { setUp = [], tearDown = [] } = plans[0] ?? {};
@@ -48,7 +47,7 @@ async function observe(side: Side, fields: readonly FieldPlan[], log: (line: str
 
 export const fieldWalkComparison: Comparison<FieldPlan, readonly Outcome[]> = {
   name: 'field-walk',
-  setup: [upstreamSetup, upstreamFlags],
+  setup: upstreamSetup,
   requests: fieldPlans,
   observe,
   check(t, exchanges) {

@@ -3,7 +3,7 @@ import { schemaOf, type FieldSchema, type FieldType } from '@naru/api';
 import type { Json } from '../differential/request.ts';
 import { boundaryValues, mapKeys, resourceNames } from './boundary-values.ts';
 import { enumerations, examples, siblings, unions } from './field-examples-data.ts';
-import { newerFields } from './newer-fields-data.ts';
+import { newerFields } from '../newer-fields.ts';
 
 export interface Probe {
   /** As `spec.ports[0].port`. */
@@ -27,7 +27,7 @@ interface Place {
 
 const nameOf = (field: string): string => field.slice(field.indexOf('.') + 1);
 const knownValues = (field: string, schema: FieldSchema): readonly string[] | undefined =>
-  enumerations[field] ?? schema.enum;
+  enumerations[field] ?? schema.enum ?? schema.knownValues;
 
 /** A valid value for a field that the object does not have. */
 function exampleOf(field: string, schema: FieldSchema, type: FieldType = schema): unknown {
@@ -70,7 +70,8 @@ class Walk {
       const field = `${model}.${name}`;
       const path = parent.path === '' ? name : `${parent.path}.${name}`;
       const key = `${parent.field} ${field}`;
-      if (newerFields.has(field) || this.#walked.has(key) || !this.#isWanted(path)) continue;
+      const isNewer = newerFields.has(`${schemaOf(model)?.name}.${name}`);
+      if (isNewer || this.#walked.has(key) || !this.#isWanted(path)) continue;
       this.#walked.add(key);
       const others = unions[model]?.includes(name) === true ? unions[model] : [];
       const rest = Object.fromEntries(Object.entries(object).filter(([each]) => !others.includes(each)));

@@ -3,7 +3,8 @@ import { apiVersionOf, builtInResources, type Resource } from '@naru/api';
 import { workloadSamples } from '../differential/kind-samples.ts';
 import { newerSamples } from '../differential/newer-samples.ts';
 import { policySamples } from '../differential/policy-samples.ts';
-import { MUTATION_VERSION, type Json } from '../differential/request.ts';
+import { promotedSamples } from '../differential/promoted-samples.ts';
+import type { Json } from '../differential/request.ts';
 import { variants, type Variant } from './variants-data.ts';
 
 export interface Subject {
@@ -28,9 +29,8 @@ const skipped = [
 
 function subjectOf(variant: Variant): Subject {
   const { kind, apiVersion, title, only, name = 'one', status = {} } = variant;
-  const found = builtInResources.find((each) => each.kind === kind && apiVersionOf(each) === apiVersion);
-  if (found === undefined) throw new Error(`${apiVersion} has no kind ${kind}`);
-  const resource = kind.startsWith('MutatingAdmissionPolicy') ? { ...found, version: MUTATION_VERSION } : found;
+  const resource = builtInResources.find((each) => each.kind === kind && apiVersionOf(each) === apiVersion);
+  if (resource === undefined) throw new Error(`${apiVersion} has no kind ${kind}`);
   const isWanted = (path: string): boolean =>
     !skipped.some((each) => each.test(path)) &&
     (kind === 'ConfigMap' || !/^metadata\.(?!name$)/u.test(path)) &&
@@ -44,7 +44,7 @@ function subjectOf(variant: Variant): Subject {
   };
 }
 
-const samples = [...workloadSamples, ...policySamples, ...newerSamples].filter(
+const samples = [...workloadSamples, ...policySamples, ...newerSamples, ...promotedSamples].filter(
   ({ kind }) => !variants.some((each) => each.kind === kind && each.title === undefined),
 );
 

@@ -22,8 +22,8 @@ export interface Plan {
   readonly tearDown: readonly CorpusRequest[];
 }
 
-/** The status code of a refusal and its message, or 200 and the `changesBetween` the sent and the resulting object. */
-export type Outcome = readonly [status: number, detail?: unknown];
+/** The status code of a refusal and its message, or 200, the `changesBetween` the sent and the resulting object, and any warnings. */
+export type Outcome = readonly [status: number, detail?: unknown, warnings?: readonly string[]];
 
 const isObject = (value: unknown): value is Json =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -130,11 +130,16 @@ function withoutBackgroundWrites({ kind, status }: Json): unknown {
 }
 
 /** Reduces a response to what is compared: whether the request was accepted, and the resulting object. */
-function outcomeOf(probe: ProbeRequest, { status, body }: Answer): Outcome {
+function outcomeOf(probe: ProbeRequest, { status, headers, body }: Answer): Outcome {
   if (status >= 300 || !isObject(body)) return [status, (body as Json | null)?.['message']];
   const { managedFields: _fields, resourceVersion: _version, ...metadata } = (body['metadata'] ?? {}) as Json;
   const object = { ...body, metadata, status: withoutBackgroundWrites(body) };
-  return [200, changesBetween(probe.object, new Masks().mask({ status, headers: {}, body: object }).body)];
+  const masked = new Masks().mask({ status, headers, body: object });
+  const changes = changesBetween(probe.object, masked.body);
+  const warnings = masked.headers['warning']?.split(/(?:^|; )299 - /u).slice(1);
+  return warnings === undefined
+    ? [200, changes]
+    : [200, changes, warnings.map((each) => JSON.parse(each) as string).toSorted()];
 }
 
 /** The outcome of each probe. @throws Error if the server refuses the subject itself. */

@@ -43,6 +43,7 @@ const random = new SeededRandom(1);
 /** The rules of each user. */
 const policies: Readonly<Record<string, readonly object[]>> = {
   ...Object.fromEntries(levels.slice(1).map((level) => [level, [{ level }]])),
+  anyGroup: [{ level: 'Metadata', resources: [{ group: '*', resources: ['configmaps', '*/status'] }] }],
   omitting: [{ level: 'RequestResponse', omitManagedFields: true }],
   unprivileged: [{ level: 'Metadata', resources: [{ resources: ['secrets/*'] }] }, { level: 'RequestResponse' }],
   ...Object.fromEntries(
@@ -236,7 +237,7 @@ export const auditScenarios: readonly Scenario[] = [
     run: auditEvents,
   },
   audit('an unwritable path', hiding({}), '{{dir}}/policy.json/audit.log'),
-  audit('a wildcard group', hiding({ resources: [{ group: '*' }] })),
+  audit('a wildcard in a group', hiding({ resources: [{ group: '*.k8s.io' }] })),
   audit('a group with a version', hiding({ resources: [{ group: 'apps/v1' }] })),
   audit('names without a resource', hiding({ resources: [{ resourceNames: ['a'] }] })),
   audit('a relative URL', hiding({ nonResourceURLs: ['healthz'] })),

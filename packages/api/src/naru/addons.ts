@@ -5,7 +5,7 @@ export const addonNames = {
   ingress: { service: 'naru-ingress', managedBy: 'ingress.naru.dev', controller: 'naru.dev/ingress' },
   /** A Gateway's Service is named `NAME-naru`, or `NAME-naru-UID` with the end of the Gateway's UID. */
   gateway: { serviceSuffix: '-naru', managedBy: 'gateway.naru.dev', controller: 'naru.dev/gateway' },
-  metrics: { service: 'metrics-server', apiService: 'v1beta1.metrics.k8s.io' },
+  metrics: { service: 'metrics-server', apiServices: { v1: 'v1.metrics.k8s.io', v1beta1: 'v1beta1.metrics.k8s.io' } },
 } as const;
 
 /** The add-ons that can be disabled, each with the names of its roles and their bindings. */

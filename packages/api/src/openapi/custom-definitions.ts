@@ -10,8 +10,6 @@ const METADATA =
   "Standard object's metadata. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata";
 /** Keywords of JSON schema that upstream's OpenAPI v2 does not have. */
 const onlyV3: ReadonlySet<string> = new Set(['allOf', 'anyOf', 'oneOf', 'not', 'nullable', 'default']);
-/** Keywords that upstream does not publish. */
-const unpublished: ReadonlySet<string> = new Set(['example', 'externalDocs']);
 const intOrString: readonly JsonSchema[] = [{ type: 'integer' }, { type: 'string' }];
 
 function gvkOf({ group, version }: Resource, kind: string): object[] {
@@ -82,7 +80,8 @@ class Renderer {
     const isOpen = schema.nullable === true || (preserves && schema.type !== 'string');
     const out: Record<string, unknown> = {};
     for (const [key, value] of Object.entries(schema)) {
-      if (unpublished.has(key) || (isV2 && onlyV3.has(key))) continue;
+      // Upstream does not publish `externalDocs`.
+      if (key === 'externalDocs' || (isV2 && onlyV3.has(key))) continue;
       // v2 cannot express nullable or open-ended values, so omit the keywords that would reject them.
       if (isV2 && isOpen && ['type', 'properties', 'items'].includes(key)) continue;
       if (isV2 && key === 'required') {

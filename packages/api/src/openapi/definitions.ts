@@ -148,13 +148,14 @@ class Definitions {
   /** `any` names the definition to use for free-form values. */
   #field(field: FieldSchema, description: string | undefined, any: string): OpenApiSchema {
     const type = this.#type(field, any);
-    // OpenAPI v3 ignores the siblings of a $ref, so wrap it in allOf.
-    const wrapped = Object.hasOwn(type, '$ref') && this.#version === 'v3' ? { allOf: [type] } : type;
+    const isV3 = this.#version === 'v3';
+    const preset = field.default ?? (field.zero === 'written' ? zeroDefaults[field.type] : undefined);
     return {
       ...(description === undefined ? {} : { description }),
-      ...wrapped,
-      ...(field.default === undefined ? {} : { default: field.default }),
-      ...(field.enum === undefined ? {} : enumOf(field, field.enum, wrapped)),
+      // OpenAPI v3 ignores the siblings of a $ref, so wrap it in allOf.
+      ...(isV3 && Object.hasOwn(type, '$ref') ? { allOf: [type] } : type),
+      ...(isV3 && preset !== undefined ? { default: preset } : {}),
+      ...(field.enum === undefined ? {} : enumOf(field, field.enum, type)),
       ...(field.listType === undefined ? {} : { 'x-kubernetes-list-type': field.listType }),
       ...(field.listMapKeys === undefined ? {} : { 'x-kubernetes-list-map-keys': field.listMapKeys }),
       ...(field.mapType === undefined ? {} : { 'x-kubernetes-map-type': field.mapType }),
@@ -188,10 +189,20 @@ class Definitions {
   }
 }
 
-/** Places the enum on a string field itself, or on the items of a string list. */
+/** The default of a field that Go cannot leave unset. */
+const zeroDefaults: Partial<Record<FieldType['type'], unknown>> = {
+  string: '',
+  boolean: false,
+  integer: 0,
+  number: 0,
+  ref: {},
+};
+
+/** Places the enum on a string field itself, or on the elements of a list or a map. */
 function enumOf(field: FieldType, values: readonly string[], schema: OpenApiSchema): OpenApiSchema {
-  if (field.type !== 'array') return { enum: values };
-  return { items: { ...(schema['items'] as object), enum: values } };
+  if (!('items' in field)) return { enum: values };
+  const key = field.type === 'array' ? 'items' : 'additionalProperties';
+  return { [key]: { ...(schema[key] as object), enum: values } };
 }
 
 /** `resources` supplies the schemas of custom resources. */
@@ -202,7 +213,8 @@ export function newDefinitions(version: OpenApiVersion, resources: readonly Reso
 export type { Definitions };
 
 /** Name of the model of a kind's list, if there is one. */
-export function listModelOf({ model, schema }: Resource): string | undefined {
+export function listModelOf({ model, schema, kind, version }: Resource): string | undefined {
   if (schema !== undefined) return `${model}List`;
-  return Object.hasOwn(builtInSchemas(), `${model}List`) ? `${model}List` : undefined;
+  // Only the item's name needs its group if another group has a type of that name, but no list of them.
+  return [`${model}List`, `${version.toUpperCase()}${kind}List`].find((each) => Object.hasOwn(builtInSchemas(), each));
 }

@@ -87,6 +87,7 @@ function applyAll(original: JsonObject, patch: readonly (JsonObject | null)[]): 
       case 'replace':
         if (path !== '') replace(locate(document, path), cloneJson(value));
         else if (value === null || isJsonObject(value) || Array.isArray(value)) document = cloneJson(value);
+        else throw new Error('the document cannot be replaced by a scalar');
         break;
       case 'move': {
         const moved = remove(locate(document, from));

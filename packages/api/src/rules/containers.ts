@@ -118,8 +118,7 @@ function validateInitContainer(
 ): FieldError[] {
   const errors = validateContainer(path, container, context, names);
   pushAll(errors, hostPortConflicts([container], path.replace(/\[\d+\]$/u, '')));
-  // Upstream checks an init container's rules only if it has a restart policy.
-  if (container.restartPolicy !== undefined) pushAll(errors, validateRestartRules(path, container));
+  pushAll(errors, validateRestartRules(path, container));
   if (isSidecar(container)) {
     pushAll(errors, validateLifecycle(path, container, context.spec.terminationGracePeriodSeconds));
     pushAll(errors, validateProbes(path, container));

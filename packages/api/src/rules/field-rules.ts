@@ -151,8 +151,8 @@ const DRIVER_NAME_BYTES_MAX = 63;
 
 /** Validates the name of a CSI or DRA driver. */
 export function driverName(path: string, name = ''): FieldError[] {
+  if (name === '') return [fieldRequired(path)];
   return [
-    ...required(path, name),
     ...maxBytes(path, name, DRIVER_NAME_BYTES_MAX),
     ...invalidAll(path, name, isDns1123Subdomain(name.toLowerCase())),
   ];

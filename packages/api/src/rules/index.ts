@@ -11,5 +11,6 @@ export * from './pod-annotations.ts';
 export * from './pod-spec.ts';
 export * from './resource-requirements.ts';
 export * from './scheduling.ts';
+export * from './signers.ts';
 export * from './sysctls.ts';
 export * from './volumes.ts';

@@ -27,6 +27,8 @@ const nameRules: Readonly<Record<string, NameRule>> = {
   'apiservices.apiregistration.k8s.io': 'path-segment',
   'statefulsets.apps': 'dns-label',
   'certificatesigningrequests.certificates.k8s.io': 'path-segment',
+  // Its strategy checks the name, which depends on the signer.
+  'clustertrustbundles.certificates.k8s.io': 'path-segment',
   'events.': 'path-segment',
   'ipaddresses.networking.k8s.io': 'path-segment',
   'poddisruptionbudgets.policy': 'path-segment',

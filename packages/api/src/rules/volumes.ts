@@ -7,6 +7,7 @@ import { pullPolicies } from './containers.ts';
 import { validateFieldRef, validateResourceFieldRef } from './environment.ts';
 import { dnsSubdomain, driverName, optionalOneOf, required, requiredDnsLabel } from './field-rules.ts';
 import { localPath, noBacksteps } from './file-paths.ts';
+import { podCertificateFiles, validatePodCertificateProjection, validateTrustBundleProjection } from './signers.ts';
 import { inTreeVolumeRules, requires, type SourceRules } from './in-tree-volumes.ts';
 import { quantityAt } from './resource-requirements.ts';
 
@@ -57,7 +58,6 @@ export function validateVolumesOfPod({ metadata, spec }: Pod): FieldError[] {
     if (volume.ephemeral !== undefined && (metadata.name ?? '') !== '')
       for (const why of isDns1123Subdomain(claimNameOf(volume)))
         errors.push(fieldInvalid(`${at}.name`, volume.name, `PVC name "${claimNameOf(volume)}": ${why}`));
-    if (volume.image !== undefined) pushAll(errors, required(`${at}.image.reference`, volume.image.reference));
     const claimName = volume.persistentVolumeClaim?.claimName ?? '';
     if (generated.has(claimName))
       errors.push(
@@ -135,7 +135,10 @@ const sourceRules: SourceRules = {
     if (volumeClaimTemplate === undefined) return [fieldRequired(`${path}.volumeClaimTemplate`)];
     return validateClaimTemplate(`${path}.volumeClaimTemplate`, volumeClaimTemplate);
   },
-  image: (path, { pullPolicy }) => optionalOneOf(`${path}.pullPolicy`, pullPolicy, pullPolicies),
+  image: (path, { reference, pullPolicy }) => [
+    ...required(`${path}.reference`, reference),
+    ...optionalOneOf(`${path}.pullPolicy`, pullPolicy, pullPolicies),
+  ],
   ...inTreeVolumeRules,
 };
 const sourceTypes = Object.keys(sourceRules) as (keyof Volume)[];
@@ -178,7 +181,7 @@ function validateDownwardItems(path: string, items: NonNullable<Volume['downward
 }
 
 function validateProjection(path: string, projection: Projection): FieldError[] {
-  const { secret, configMap, downwardAPI, serviceAccountToken } = projection;
+  const { secret, configMap, downwardAPI, serviceAccountToken, clusterTrustBundle, podCertificate } = projection;
   const keyed = (at: string, source: Projection['secret']): FieldError[] =>
     source === undefined ? [] : [...required(`${at}.name`, source.name), ...validateModeAndItems(at, source)];
   return [
@@ -188,6 +191,10 @@ function validateProjection(path: string, projection: Projection): FieldError[] 
     ...(serviceAccountToken === undefined
       ? []
       : validateTokenProjection(`${path}.serviceAccountToken`, serviceAccountToken)),
+    ...(clusterTrustBundle === undefined
+      ? []
+      : validateTrustBundleProjection(`${path}.clusterTrustBundle`, clusterTrustBundle)),
+    ...(podCertificate === undefined ? [] : validatePodCertificateProjection(`${path}.podCertificate`, podCertificate)),
     ...(Object.keys(projection).length > 1
       ? [fieldForbidden(path, 'may not specify more than 1 volume type per source')]
       : []),
@@ -197,23 +204,20 @@ function validateProjection(path: string, projection: Projection): FieldError[] 
 /** Reports the projection's files that are already in `files`, and adds the others. A token's file is exempt, as upstream. */
 function conflictingFiles(
   path: string,
-  { secret, configMap, downwardAPI }: Projection,
+  { secret, configMap, downwardAPI, clusterTrustBundle, podCertificate }: Projection,
   files: Set<string>,
 ): FieldError[] {
-  const errors: FieldError[] = [];
-  for (const source of [secret, configMap, downwardAPI])
-    for (const { path: file } of source?.items ?? []) {
-      if (files.has(file))
-        errors.push(
-          fieldInvalid(
-            path,
-            source === downwardAPI ? file : (secret ?? configMap)?.name,
-            'conflicting duplicate paths',
-          ),
-        );
-      if (file !== '') files.add(file);
-    }
-  return errors;
+  const claim = (file = '', shown = file): FieldError[] => {
+    if (files.has(file)) return [fieldInvalid(path, shown, 'conflicting duplicate paths')];
+    if (file !== '') files.add(file);
+    return [];
+  };
+  return [
+    ...[secret, configMap].flatMap((source) => source?.items?.flatMap((each) => claim(each.path, source.name)) ?? []),
+    ...(downwardAPI?.items ?? []).flatMap((each) => claim(each.path)),
+    ...claim(clusterTrustBundle?.path),
+    ...podCertificateFiles.flatMap((field) => claim(podCertificate?.[field])),
+  ];
 }
 
 function validateTokenProjection(

@@ -103,7 +103,7 @@ function numberErrors(value: unknown, schema: JsonSchema, path: string): FieldEr
     (format === 'float' && schema.type === 'number' && !Number.isFinite(Math.fround(Number(exact))));
   if (isOutOfRange)
     errors.push(
-      fieldInvalid(path, value, `${inBody(path)} must be of type ${format}: ${JSON.stringify(String(value))}`),
+      fieldInvalid('<nil>', '', `Checked value must be of type ${schema.type} with format ${format} in ${path}`),
     );
   return errors;
 }

@@ -46,7 +46,10 @@ const checks: ReadonlyMap<string, Check> = new Map<string, Check>([
   ['endpointslices.discovery.k8s.io', ownsSlice],
   ['endpoints.', (addon, write, store) => namesGatewayService(addon, { ...write, name: objectNameOf(write) }, store)],
   ['leases.coordination.k8s.io', (addon, write) => isOwnName(addon, write.namespace, objectNameOf(write))],
-  ['apiservices.apiregistration.k8s.io', (_addon, write) => objectNameOf(write) === metrics.apiService],
+  [
+    'apiservices.apiregistration.k8s.io',
+    (_addon, write) => Object.values<string>(metrics.apiServices).includes(objectNameOf(write)),
+  ],
   ['ingressclasses.networking.k8s.io', (_addon, write) => specField(write, 'controller') === ingress.controller],
   [
     'gatewayclasses.gateway.networking.k8s.io',

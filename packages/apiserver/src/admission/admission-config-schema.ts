@@ -39,3 +39,21 @@ export const eventRateLimitSchema = named(
     { required: ['kind', 'apiVersion', 'limits'] },
   ),
 );
+
+/** The configuration of a webhook or policy plugin. Credentials for webhooks, in `kubeConfigFile`, are not supported. */
+export const manifestsSchema = named(
+  'admission-manifests-configuration',
+  object(
+    {
+      kind: enumOf([
+        'WebhookAdmissionConfiguration',
+        'MutatingAdmissionPolicyConfiguration',
+        'ValidatingAdmissionPolicyConfiguration',
+      ]),
+      apiVersion: enumOf(['apiserver.config.k8s.io/v1']),
+      kubeConfigFile: enumOf(['']),
+      staticManifestsDir: nonEmptyString,
+    },
+    { required: ['kind', 'apiVersion'] },
+  ),
+);

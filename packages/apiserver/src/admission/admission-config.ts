@@ -1,5 +1,5 @@
 /** Reads `--admission-control-config-file`: an AdmissionConfiguration whose plugin settings are inline or in separate files. */
-import { dirname, resolve } from 'node:path';
+import { dirname, isAbsolute, resolve } from 'node:path';
 import {
   fieldError,
   loadConfigurationFile,
@@ -7,10 +7,26 @@ import {
   validate,
   type NamedSchema,
 } from '@naru/component/configuration';
-import { admissionConfigSchema, eventRateLimitSchema, pluginPathSchema } from './admission-config-schema.ts';
+import {
+  mutatingAdmissionPolicies,
+  mutatingAdmissionPolicyBindings,
+  mutatingWebhookConfigurations,
+  validatingAdmissionPolicies,
+  validatingAdmissionPolicyBindings,
+  validatingWebhookConfigurations,
+  type Resource,
+} from '@naru/api';
+import { messageOf } from '@naru/component/message-of';
+import {
+  admissionConfigSchema,
+  eventRateLimitSchema,
+  manifestsSchema,
+  pluginPathSchema,
+} from './admission-config-schema.ts';
 import type { EventLimit } from './event-rate-limit.ts';
 import { podSecurityConfigSchema } from './pod-security/pod-security-config-schema.ts';
 import { podSecurityConfigOf, type PodSecurityConfig } from './pod-security/pod-security-config.ts';
+import { readManifests, StaticManifests } from './static-manifests.ts';
 
 export const ADMISSION_CONFIG = 'admission-control-config-file';
 const source = `--${ADMISSION_CONFIG}`;
@@ -18,6 +34,24 @@ const source = `--${ADMISSION_CONFIG}`;
 export interface AdmissionConfig {
   readonly podSecurity?: PodSecurityConfig | undefined;
   readonly eventLimits?: readonly EventLimit[] | undefined;
+  /** The `staticManifestsDir` of each webhook or policy plugin that has one. */
+  readonly manifests?: Readonly<Partial<Record<keyof typeof manifestPlugins, StaticManifests>>>;
+}
+
+const manifestPlugins = {
+  MutatingAdmissionWebhook: [mutatingWebhookConfigurations],
+  ValidatingAdmissionWebhook: [validatingWebhookConfigurations],
+  MutatingAdmissionPolicy: [mutatingAdmissionPolicies, mutatingAdmissionPolicyBindings],
+  ValidatingAdmissionPolicy: [validatingAdmissionPolicies, validatingAdmissionPolicyBindings],
+};
+
+async function loadManifests(plugin: string, path: string, resources: readonly Resource[]): Promise<StaticManifests> {
+  try {
+    if (!isAbsolute(path)) throw new Error('must be an absolute path');
+    return new StaticManifests({ path, text: await readManifests(path) }, resources);
+  } catch (error) {
+    throw fieldError(source, `${plugin}: staticManifestsDir`, messageOf(error));
+  }
 }
 
 /** @throws UsageError that names the invalid field, or a plugin whose configuration is not supported. */
@@ -38,7 +72,7 @@ async function parseAdmissionConfig(text: string, configDir: string): Promise<Ad
   });
   const names = plugins.map(({ name }) => name);
   for (const [i, name] of names.entries()) {
-    if (name !== 'PodSecurity' && name !== 'EventRateLimit')
+    if (name !== 'PodSecurity' && name !== 'EventRateLimit' && !Object.hasOwn(manifestPlugins, name))
       throw fieldError(source, `plugins[${i}].name`, `configuration of ${name} is not supported`);
     if (names.indexOf(name) < i)
       throw fieldError(source, `plugins[${i}].name`, `Duplicate value: ${JSON.stringify(name)}`);
@@ -56,5 +90,14 @@ async function parseAdmissionConfig(text: string, configDir: string): Promise<Ad
   };
   const podSecurity = await read('PodSecurity', podSecurityConfigSchema);
   const eventLimits = (await read('EventRateLimit', eventRateLimitSchema))?.limits;
-  return { ...(podSecurity && { podSecurity: podSecurityConfigOf(podSecurity) }), ...(eventLimits && { eventLimits }) };
+  const manifests: Record<string, StaticManifests> = {};
+  for (const [name, resources] of Object.entries(manifestPlugins)) {
+    const { staticManifestsDir: dir = '' } = (await read(name, manifestsSchema)) ?? {};
+    if (dir !== '') manifests[name] = await loadManifests(name, dir, resources);
+  }
+  return {
+    ...(podSecurity && { podSecurity: podSecurityConfigOf(podSecurity) }),
+    ...(eventLimits && { eventLimits }),
+    ...(Object.keys(manifests).length > 0 && { manifests }),
+  };
 }

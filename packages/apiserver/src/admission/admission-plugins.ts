@@ -2,7 +2,13 @@ import { UsageError, type Clock } from '@naru/component';
 import type { AdmissionConfig } from './admission-config.ts';
 import type { AdmissionPlugin } from '../registry/admission.ts';
 import type { ObservingAuthorizer } from '../authorization/cluster-authorizer.ts';
-import { certificateApproval, certificateSigning, certificateSubjectRestriction } from './certificates.ts';
+import {
+  certificateApproval,
+  certificateSigning,
+  certificateSubjectRestriction,
+  clusterTrustBundleAttest,
+  podCertificateSigning,
+} from './certificates.ts';
 import { defaultIngressClass } from './default-ingress-class.ts';
 import { defaultTolerationSeconds } from './default-toleration-seconds.ts';
 import { limitRanger } from './limit-ranger.ts';
@@ -36,6 +42,7 @@ import { denyPrivileged } from './deny-privileged.ts';
 import { denyServiceExternalIps } from './deny-service-external-ips.ts';
 import { eventRateLimit } from './event-rate-limit.ts';
 import { ownerReferencesPermission } from './owner-references-permission.ts';
+import { nodeDeclaredFeatureValidator } from './node-declared-features.ts';
 
 interface AdmissionOptions {
   /** `--enable-admission-plugins`: plugins to enable in addition to the defaults. */
@@ -70,7 +77,6 @@ interface Entry<Plugin = AdmissionPlugin> {
 const unimplementedPlugins: ReadonlySet<string> = new Set([
   'AlwaysAdmit',
   'AlwaysDeny',
-  'ClusterTrustBundleAttest',
   'ExtendedResourceToleration',
   'ImagePolicyWebhook',
   'LimitPodHardAntiAffinityTopology',
@@ -87,15 +93,16 @@ function allPlugins(options: AdmissionOptions): {
   readonly validations: readonly Entry[];
 } {
   const { clock, authorizer, webhooks: client } = options;
+  const { manifests = {} } = options.config ?? {};
   return {
     inTree: inTreePlugins(options),
     mutations: [
-      { plugin: mutatingPolicies({ authorizer }), isDefault: true },
-      { plugin: mutatingWebhooks({ client, authorizer }), isDefault: true },
+      { plugin: mutatingPolicies({ authorizer }, manifests.MutatingAdmissionPolicy), isDefault: true },
+      { plugin: mutatingWebhooks({ client, authorizer }, manifests.MutatingAdmissionWebhook), isDefault: true },
     ],
     validations: [
-      { plugin: validatingPolicies({ authorizer }), isDefault: true },
-      { plugin: validatingWebhooks({ client, authorizer }), isDefault: true },
+      { plugin: validatingPolicies({ authorizer }, manifests.ValidatingAdmissionPolicy), isDefault: true },
+      { plugin: validatingWebhooks({ client, authorizer }, manifests.ValidatingAdmissionWebhook), isDefault: true },
       { plugin: processRuntimeWarnings(options.imageAdvice), isDefault: true },
       { plugin: unsupportedVolumeWarnings, isDefault: true },
       // Runs last, so that requests rejected by other plugins are never charged to a quota.
@@ -125,10 +132,12 @@ function inTreePlugins(options: AdmissionOptions): readonly Entry[] {
     { plugin: runtimeClass, isDefault: true },
     { plugin: certificateApproval(authorizer), isDefault: true },
     { plugin: certificateSigning(authorizer), isDefault: true },
+    { plugin: clusterTrustBundleAttest(authorizer), isDefault: true },
     { plugin: certificateSubjectRestriction, isDefault: true },
     { plugin: defaultIngressClass, isDefault: true },
     { plugin: denyServiceExternalIps, isDefault: false },
     { plugin: podTopologyLabels, isDefault: true },
+    { plugin: nodeDeclaredFeatureValidator, isDefault: true },
     { plugin: podResizeValidator, isDefault: true },
   ];
 }
@@ -168,7 +177,9 @@ export function createAdmissionPlugins(options: AdmissionOptions): readonly Admi
     addonRestriction,
     ...(options.allowsPrivileged === false ? [denyPrivileged] : []),
     ...(options.limitsAnonymous === true ? [anonymousBindingWarning] : []),
-    ...(options.authorizer === undefined ? [] : [rbacEscalation(options.authorizer)]),
+    ...(options.authorizer === undefined
+      ? []
+      : [rbacEscalation(options.authorizer), podCertificateSigning(options.authorizer)]),
   ];
   return [...checks, ...on(inTree), withReinvocation(on(inTree), on(mutations)), ...on(validations)];
 }

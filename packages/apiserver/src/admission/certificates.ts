@@ -1,11 +1,20 @@
 /**
- * Admission plugins for CertificateSigningRequests: CertificateApproval, CertificateSigning and CertificateSubjectRestriction.
+ * Admission for the certificates group: who may approve, sign and attest for a signer, and CertificateSubjectRestriction.
  */
-import { semanticDeepEqual, signerNames, type CertificateSigningRequest } from '@naru/api';
+import {
+  fieldForbidden,
+  newInvalid,
+  semanticDeepEqual,
+  signerNames,
+  type CertificateSigningRequest,
+  type ClusterTrustBundle,
+  type PodCertificateRequest,
+} from '@naru/api';
 import { parseCertificateRequest } from '@naru/component';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import { decide, type Authorizer } from '../authorization/authorizer.ts';
 import type { AdmissionPlugin } from '../registry/admission.ts';
+import { changesOnlyGcFields } from './gc-fields.ts';
 import { isResource, refuse } from './refusal.ts';
 
 const GROUP = 'certificates.k8s.io';
@@ -61,6 +70,40 @@ export function certificateSigning(authorizer: Authorizer | undefined): Admissio
       const { signerName } = old.spec;
       if (!(await maySign(authorizer, attributes.user, 'sign', signerName)))
         throw refuse(attributes, `user not permitted to sign requests with signerName ${JSON.stringify(signerName)}`);
+    },
+  };
+}
+
+/** Requires the `sign` verb on a PodCertificateRequest's signer to change its status. Upstream has this check in the kind's strategy. */
+export function podCertificateSigning(authorizer: Authorizer): AdmissionPlugin {
+  return {
+    name: 'PodCertificateSigning',
+    handles: (operation, resource, subresource) =>
+      operation === 'UPDATE' && subresource === 'status' && isResource(resource, GROUP, 'podcertificaterequests'),
+    async validate({ object, oldObject, user, resource, name }) {
+      const { spec, status } = oldObject as PodCertificateRequest;
+      if (semanticDeepEqual(object?.['status'], status) || (await maySign(authorizer, user, 'sign', spec.signerName)))
+        return;
+      const [who, signer] = [user.name, spec.signerName].map((each) => JSON.stringify(each));
+      throw newInvalid(resource, name, [
+        fieldForbidden('spec.signerName', `User ${who} is not permitted to "sign" for signer ${signer}`),
+      ]);
+    },
+  };
+}
+
+/** Requires the `attest` verb on a ClusterTrustBundle's signer to write it, except to the fields of the garbage collector. */
+export function clusterTrustBundleAttest(authorizer: Authorizer | undefined): AdmissionPlugin {
+  return {
+    name: 'ClusterTrustBundleAttest',
+    handles: (operation, resource) =>
+      (operation === 'CREATE' || operation === 'UPDATE') && isResource(resource, GROUP, 'clustertrustbundles'),
+    async validate(attributes) {
+      const { object, oldObject, user } = attributes;
+      const { signerName = '' } = (object as ClusterTrustBundle).spec;
+      if (signerName === '' || authorizer === undefined || changesOnlyGcFields(object, oldObject)) return;
+      if (!(await maySign(authorizer, user, 'attest', signerName)))
+        throw refuse(attributes, `user not permitted to attest for signerName ${JSON.stringify(signerName)}`);
     },
   };
 }

@@ -33,8 +33,8 @@ export const limitRanger: AdmissionPlugin = {
     for (const limitRange of store.list(limitRanges, namespace)) {
       const limit = (limitRange.spec?.limits ?? []).find(({ type }) => type === 'Container');
       if (limit === undefined) continue;
-      const limits = (limit as { readonly default?: Resources }).default ?? {};
-      const requests = (limit.defaultRequest ?? {}) as Resources;
+      const limits = limit.default ?? {};
+      const requests = limit.defaultRequest ?? {};
       const set = [
         ...(spec.containers ?? []).flatMap((each) => setDefaults(each, limits, requests, 'container')),
         ...(spec.initContainers ?? []).flatMap((each) => setDefaults(each, limits, requests, 'init container')),

@@ -7,17 +7,20 @@ import {
   mirrorAnnotation,
   namespaceOf,
   newNotFound,
+  newUnknownError,
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
   pods,
   referencedKind,
+  serviceAccounts,
   signerNames,
   wellKnownLabels,
   type CertificateSigningRequest,
   type Node,
   type PersistentVolumeClaim,
   type Pod,
+  type PodCertificateRequest,
   type ResourceSlice,
   type UnstructuredObject,
   type Unvalidated,
@@ -48,6 +51,7 @@ const restrictions: Readonly<Record<string, ((request: Restriction) => void | Pr
   'csinodes.storage.k8s.io': ({ attributes, node }) => checkOwnName(attributes, node, 'CSINode'),
   'resourceslices.resource.k8s.io': restrictSlices,
   'certificatesigningrequests.certificates.k8s.io': restrictSigningRequests,
+  'podcertificaterequests.certificates.k8s.io': restrictPodCertificates,
 };
 
 /** `authorizer` decides on token audiences that the pod does not reference. Without it, such token requests are rejected. */
@@ -309,4 +313,63 @@ async function restrictSigningRequests({ attributes, node }: Restriction): Promi
   });
   if (requested.commonName !== `system:node:${node}`)
     throw refuse(attributes, `can only create a node CSR with CN=system:node:${node}`);
+}
+
+/** A node may request a certificate only for a pod that it runs, with that pod's identity. */
+async function restrictPodCertificates({ attributes, node, store, authorizer }: Restriction): Promise<void> {
+  const { operation, subresource, namespace, user, resource } = attributes;
+  if (operation !== 'CREATE') throw refuse(attributes, `unexpected operation ${operation}`);
+  if (subresource !== '') throw refuse(attributes, `unexpected subresource ${subresource}`);
+  const { spec } = attributes.object as PodCertificateRequest;
+  const podName = JSON.stringify(`${namespace}/${spec.podName}`);
+  if (spec.nodeName !== node)
+    throw refuse(
+      attributes,
+      `PodCertificateRequest.Spec.NodeName="${spec.nodeName}", which is not the requesting node "${node}"`,
+    );
+  // The cache may be behind the kubelet, so this error is one that it retries.
+  const checkUid = (
+    kind: string,
+    object: { readonly metadata: { readonly uid: string } } | undefined,
+    uid: string,
+  ): void => {
+    if (object?.metadata.uid !== uid)
+      throw newUnknownError(
+        `PodCertificateRequest for pod ${podName} names ${kind} UID "${uid}", which is not the current one`,
+      );
+  };
+  const pod = store.get(pods, namespace, spec.podName);
+  checkUid('node', store.get(nodes, '', node), spec.nodeUID);
+  checkUid('pod', pod, spec.podUID);
+  if (pod?.spec?.nodeName !== node)
+    throw refuse(attributes, `pod ${podName} is not running on node "${node}" named in the PodCertificateRequest`);
+  if (isMirrorPod(pod)) throw refuse(attributes, `pod ${podName} is a mirror pod`);
+  const account = spec.serviceAccountName;
+  if (account !== pod.spec.serviceAccountName)
+    throw refuse(
+      attributes,
+      `PodCertificateRequest for pod ${podName} contains serviceAccountName ("${account}") that differs from running pod ("${pod.spec.serviceAccountName ?? ''}")`,
+    );
+  checkUid('service account', store.get(serviceAccounts, namespace, account), spec.serviceAccountUID);
+  const sources = (pod.spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? []);
+  if (sources.some(({ podCertificate }) => podCertificate?.signerName === spec.signerName)) return;
+  const verdict =
+    authorizer &&
+    (await decide(authorizer, {
+      user,
+      verb: 'request-serviceaccounts-podcertificate-signer',
+      isResourceRequest: true,
+      path: '',
+      group: resource.group,
+      version: resource.version,
+      resource: spec.signerName.replaceAll('/', ':'),
+      subresource: '',
+      namespace,
+      name: account,
+    }));
+  if (verdict?.decision !== 'allow')
+    throw refuse(
+      attributes,
+      `pod ${podName} does not mount a podCertificate projected volume for signer "${spec.signerName}"`,
+    );
 }

@@ -1,8 +1,9 @@
-import { newNotFound, semanticDeepEqual, type Model, type PolicyRule, type UnstructuredObject } from '@naru/api';
+import { newNotFound, type Model, type PolicyRule, type UnstructuredObject } from '@naru/api';
 import { decide } from '../authorization/authorizer.ts';
 import type { ObservingAuthorizer } from '../authorization/cluster-authorizer.ts';
 import { compactRules, formatRule, uncoveredRules } from '../authorization/rbac-rules.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
+import { changesOnlyGcFields } from './gc-fields.ts';
 import { refuse } from './refusal.ts';
 
 const group = 'rbac.authorization.k8s.io';
@@ -25,20 +26,12 @@ export function rbacEscalation(authorizer: ObservingAuthorizer): AdmissionPlugin
     async validate(attributes) {
       const { object, oldObject, resource, user } = attributes;
       if (object === undefined || user.groups.includes('system:masters')) return;
-      if (oldObject !== undefined && semanticDeepEqual(withoutGcFields(object), withoutGcFields(oldObject))) return;
+      // Every other change is checked, even with the same rules: a label can add a role to an aggregated one.
+      if (changesOnlyGcFields(object, oldObject)) return;
       if (roleResources.includes(resource.resource)) await checkRole(attributes, object, authorizer);
       else await checkBinding(attributes, object, authorizer);
     },
   };
-}
-
-/**
- * The garbage collector must be able to update any role or binding. Every other change is checked, even with the same rules: a label
- * can add a ClusterRole's rules to an aggregated role.
- */
-function withoutGcFields(object: UnstructuredObject): object {
-  const { ownerReferences: _owners, finalizers: _finalizers, managedFields: _fields, ...metadata } = object.metadata;
-  return { ...object, metadata };
 }
 
 async function checkRole(

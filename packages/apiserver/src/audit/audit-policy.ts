@@ -62,7 +62,7 @@ function matchesResource({ namespaces = [], resources = [] }: PolicyRule, info: 
   const { resource, subresource } = info;
   const full = subresource === '' ? resource : `${resource}/${subresource}`;
   return resources.some(({ group = '', resources: wanted = [], resourceNames = [] }) => {
-    if (group !== info.group) return false;
+    if (group !== '*' && group !== info.group) return false;
     if (wanted.length === 0) return true;
     if (resourceNames.length > 0 && !resourceNames.includes(info.name)) return false;
     return wanted.some(
@@ -104,8 +104,8 @@ function ruleError({ nonResourceURLs = [], resources = [], namespaces = [] }: Po
     if (url.slice(0, -1).includes('*')) return "non-resource URL wildcards '*' must be the final character of the rule";
   }
   for (const { group = '', resources: names = [], resourceNames = [] } of resources) {
-    if (group !== '' && isDns1123Subdomain(group).length > 0)
-      return `group ${JSON.stringify(group)} must be the name of an API group, without a version or wildcard`;
+    if (group !== '' && group !== '*' && isDns1123Subdomain(group).length > 0)
+      return `group ${JSON.stringify(group)} must be * or the name of an API group, without a version`;
     if (resourceNames.length > 0 && names.length === 0) return 'using resourceNames requires at least one resource';
   }
   return undefined;

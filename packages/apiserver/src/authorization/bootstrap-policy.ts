@@ -31,7 +31,6 @@ const eventsRule = rule('create patch update', 'core events.k8s.io', 'events');
 const leaderElection = (name: string): readonly PolicyRule[] => [
   rule('create', 'coordination.k8s.io', 'leases'),
   rule('get update', 'coordination.k8s.io', 'leases', name),
-  rule('list watch', 'coordination.k8s.io', 'leasecandidates'),
 ];
 
 const aggregateToAdmin: readonly PolicyRule[] = [
@@ -50,6 +49,7 @@ const aggregateToEdit: readonly PolicyRule[] = [
     'replicationcontrollers replicationcontrollers/scale serviceaccounts services services/proxy persistentvolumeclaims configmaps secrets events',
   ),
   rule('create', 'core', 'serviceaccounts/token'),
+  rule(write, 'events.k8s.io', 'events'),
   rule(
     write,
     'apps',
@@ -80,6 +80,7 @@ const aggregateToView: readonly PolicyRule[] = [
     'limitranges resourcequotas bindings events pods/status resourcequotas/status namespaces/status replicationcontrollers/status pods/log',
   ),
   rule(read, 'core', 'namespaces'),
+  rule(read, 'events.k8s.io', 'events'),
   rule(read, 'discovery.k8s.io', 'endpointslices'),
   rule(
     read,
@@ -106,7 +107,7 @@ export const nodeRules: readonly PolicyRule[] = [
   rule('create get list watch', 'core', 'nodes'),
   rule('patch update', 'core', 'nodes/status'),
   rule('patch update', 'core', 'nodes'),
-  rule('create patch update', 'core', 'events'),
+  eventsRule,
   rule(read, 'core', 'pods'),
   rule('create delete', 'core', 'pods'),
   rule('patch update', 'core', 'pods/status'),
@@ -124,12 +125,17 @@ export const nodeRules: readonly PolicyRule[] = [
   rule(read, 'node.k8s.io', 'runtimeclasses'),
   rule('get', 'resource.k8s.io', 'resourceclaims'),
   rule('deletecollection', 'resource.k8s.io', 'resourceslices'),
-  rule('create delete get list patch update watch', 'resource.k8s.io', 'resourceslices'),
+  rule(read, 'certificates.k8s.io', 'clustertrustbundles'),
+  rule('create get list watch', 'certificates.k8s.io', 'podcertificaterequests'),
+  rule('get', 'core', 'serviceaccounts'),
 ];
 
 const schedulerRules: readonly PolicyRule[] = [
   eventsRule,
   ...leaderElection('kube-scheduler'),
+  rule('list watch', 'coordination.k8s.io', 'leases', 'kube-scheduler'),
+  rule(readWrite, 'coordination.k8s.io', 'leasecandidates'),
+  rule('update', 'core', 'pods/finalizers'),
   rule(read, 'core', 'nodes'),
   rule('delete get list watch', 'core', 'pods'),
   rule('create', 'core', 'bindings pods/binding'),
@@ -138,15 +144,16 @@ const schedulerRules: readonly PolicyRule[] = [
   rule(read, 'apps extensions', 'replicasets'),
   rule(read, 'apps', 'statefulsets'),
   rule(read, 'policy', 'poddisruptionbudgets'),
-  rule('get list watch update', 'core', 'persistentvolumeclaims persistentvolumes'),
+  rule(read, 'core', 'persistentvolumeclaims persistentvolumes'),
   rule('create', 'authentication.k8s.io', 'tokenreviews'),
   rule('create', 'authorization.k8s.io', 'subjectaccessreviews'),
   rule(read, 'storage.k8s.io', 'csinodes'),
   rule(read, 'core', 'namespaces'),
-  rule(read, 'storage.k8s.io', 'csidrivers csistoragecapacities storageclasses volumeattachments'),
-  rule('get list watch', 'resource.k8s.io', 'deviceclasses resourceslices'),
+  rule(read, 'storage.k8s.io', 'csidrivers csistoragecapacities volumeattachments'),
+  rule('get list watch', 'resource.k8s.io', 'deviceclasses devicetaintrules resourceslices'),
   rule('create delete get list watch patch update', 'resource.k8s.io', 'resourceclaims'),
-  rule('get patch update', 'resource.k8s.io', 'resourceclaims/status'),
+  rule('get list patch update watch', 'resource.k8s.io', 'resourceclaims/status'),
+  rule('patch update', 'resource.k8s.io', 'resourceclaims/binding'),
 ];
 
 const controllerManagerRules: readonly PolicyRule[] = [
@@ -190,7 +197,7 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
   },
   'system:monitoring': {
     rules: [
-      urls('get', '/healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/*'),
+      urls('get', '/flagz /healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/* /statusz'),
       rule('get', 'core', 'nodes/metrics'),
     ],
   },
@@ -228,7 +235,8 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
       rule('get', 'core', 'nodes/metrics'),
       rule('list watch', 'core', 'nodes pods'),
       rule('create', 'apiregistration.k8s.io', 'apiservices'),
-      rule('list watch update', 'apiregistration.k8s.io', 'apiservices', 'v1beta1.metrics.k8s.io'),
+      rule('list watch update', 'apiregistration.k8s.io', 'apiservices', 'v1.metrics.k8s.io v1beta1.metrics.k8s.io'),
+      rule('delete', 'apiregistration.k8s.io', 'apiservices', 'v1.metrics.k8s.io'),
     ],
   },
   'system:ingress': {
@@ -343,6 +351,7 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
   'system:certificates.k8s.io:kube-apiserver-client-kubelet-approver': {
     rules: [rule('approve', 'certificates.k8s.io', 'signers', signerNames.kubeletClient)],
   },
+  'system:cluster-trust-bundle-discovery': { rules: [rule(read, 'certificates.k8s.io', 'clustertrustbundles')] },
   'system:service-account-issuer-discovery': {
     rules: [
       urls(
@@ -378,7 +387,7 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('create delete get list patch update watch', 'batch', 'jobs'),
     rule('update', 'batch', 'cronjobs/status'),
     rule('update', 'batch', 'cronjobs/finalizers'),
-    rule('delete list', 'core', 'pods'),
+    rule('delete list watch', 'core', 'pods'),
     eventsRule,
   ],
   'daemon-set-controller': [
@@ -399,6 +408,13 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('get list update watch', 'core', 'pods'),
     eventsRule,
   ],
+  'device-taint-eviction-controller': [
+    rule('delete get list watch', 'core', 'pods'),
+    rule('patch update', 'core', 'pods/status'),
+    rule(read, 'resource.k8s.io', 'deviceclasses devicetaintrules resourceclaims resourceslices'),
+    rule('patch update', 'resource.k8s.io', 'devicetaintrules/status'),
+    eventsRule,
+  ],
   'disruption-controller': [
     rule(read, 'apps extensions', 'deployments'),
     rule(read, 'apps extensions', 'replicasets'),
@@ -406,21 +422,21 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule(read, 'policy', 'poddisruptionbudgets'),
     rule(read, 'apps', 'statefulsets'),
     rule('patch update', 'policy', 'poddisruptionbudgets/status'),
-    rule('patch', 'core', 'pods/status'),
+    rule('patch update', 'core', 'pods/status'),
     rule(read, 'core', 'pods'),
     rule('get', '*', '*/scale'),
     eventsRule,
   ],
   'endpoint-controller': [
     rule(read, 'core', 'pods services'),
-    rule('create delete get list update', 'core', 'endpoints'),
+    rule('create delete get list update watch', 'core', 'endpoints'),
     rule('create', 'core', 'endpoints/restricted'),
     eventsRule,
   ],
   'endpointslice-controller': [
     rule(read, 'core', 'nodes pods services'),
     rule('update', 'core', 'services/finalizers'),
-    rule('create delete get list update', 'discovery.k8s.io', 'endpointslices'),
+    rule('create delete get list update watch', 'discovery.k8s.io', 'endpointslices'),
     rule('create', 'discovery.k8s.io', 'endpointslices/restricted'),
     eventsRule,
   ],
@@ -428,7 +444,7 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule(read, 'core', 'endpoints services'),
     rule('update', 'core', 'services/finalizers'),
     rule('update', 'core', 'endpoints/finalizers'),
-    rule('create delete get list update', 'discovery.k8s.io', 'endpointslices'),
+    rule('create delete get list update watch', 'discovery.k8s.io', 'endpointslices'),
     rule('create', 'discovery.k8s.io', 'endpointslices/restricted'),
     eventsRule,
   ],
@@ -442,7 +458,6 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('get list patch update watch', 'core', 'persistentvolumes'),
     rule('patch update', 'core', 'persistentvolumeclaims/status'),
     rule(read, 'core', 'persistentvolumeclaims'),
-    rule(read, 'storage.k8s.io', 'storageclasses'),
     eventsRule,
   ],
   'generic-garbage-collector': [rule('delete get list patch update watch', '*', '*'), eventsRule],
@@ -450,10 +465,10 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule(read, 'autoscaling', 'horizontalpodautoscalers'),
     rule('update', 'autoscaling', 'horizontalpodautoscalers/status'),
     rule('get update', '*', '*/scale'),
-    rule('list', 'core', 'pods'),
-    rule('list', 'metrics.k8s.io', 'pods'),
-    rule('get list', 'custom.metrics.k8s.io', '*'),
-    rule('get list', 'external.metrics.k8s.io', '*'),
+    rule('list watch', 'core', 'pods'),
+    rule('list watch', 'metrics.k8s.io', 'pods'),
+    rule(read, 'custom.metrics.k8s.io', '*'),
+    rule(read, 'external.metrics.k8s.io', '*'),
     eventsRule,
   ],
   'job-controller': [
@@ -461,6 +476,11 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('update', 'batch', 'jobs/status'),
     rule('update', 'batch', 'jobs/finalizers'),
     rule('create delete list patch watch', 'core', 'pods'),
+    eventsRule,
+  ],
+  'kube-apiserver-serving-clustertrustbundle-publisher': [
+    rule('attest', 'certificates.k8s.io', 'signers', 'kubernetes.io/kube-apiserver-serving'),
+    rule('create delete list update watch', 'certificates.k8s.io', 'clustertrustbundles'),
     eventsRule,
   ],
   'legacy-service-account-token-cleaner': [
@@ -480,13 +500,13 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
   'namespace-controller': [
     rule('delete get list watch', 'core', 'namespaces'),
     rule('update', 'core', 'namespaces/finalize namespaces/status'),
-    rule('delete deletecollection get list', '*', '*'),
+    rule('delete deletecollection get list watch', '*', '*'),
   ],
   'node-controller': [
-    rule('delete get list patch update', 'core', 'nodes'),
+    rule('delete get list patch update watch', 'core', 'nodes'),
     rule('patch update', 'core', 'nodes/status'),
     rule('patch update', 'core', 'pods/status'),
-    rule('delete get list', 'core', 'pods'),
+    rule('delete get list watch', 'core', 'pods'),
     eventsRule,
   ],
   'persistent-volume-binder': [
@@ -496,22 +516,22 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('update', 'core', 'persistentvolumeclaims/status'),
     rule('create delete get list watch', 'core', 'pods'),
     rule(read, 'storage.k8s.io', 'storageclasses'),
-    rule('create delete get', 'core', 'endpoints services'),
-    rule('get list', 'core', 'secrets'),
-    rule('get list', 'core', 'nodes'),
+    rule('list watch', 'core', 'nodes'),
     rule('watch', 'core', 'events'),
     eventsRule,
   ],
   'pod-garbage-collector': [
     rule('delete list watch', 'core', 'pods'),
-    rule('get list', 'core', 'nodes'),
+    rule(read, 'core', 'nodes'),
     rule('patch', 'core', 'pods/status'),
     // Not upstream's: the metrics report the use of the memory budget.
     urls('get', '/metrics'),
   ],
+  podcertificaterequestcleaner: [rule('delete get list watch', 'certificates.k8s.io', 'podcertificaterequests')],
   'pv-protection-controller': [rule('get list update watch', 'core', 'persistentvolumes'), eventsRule],
   'pvc-protection-controller': [
     rule('get list update watch', 'core', 'persistentvolumeclaims'),
+    rule('update', 'core', 'persistentvolumeclaims/status'),
     rule(read, 'core', 'pods'),
     eventsRule,
   ],
@@ -526,8 +546,8 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('get list watch', 'core', 'pods'),
     rule('update', 'core', 'pods/finalizers'),
     rule('create delete get list watch', 'resource.k8s.io', 'resourceclaims'),
-    rule('patch update', 'resource.k8s.io', 'resourceclaims resourceclaims/status'),
-    rule('patch', 'core', 'pods/status'),
+    rule('patch update', 'resource.k8s.io', 'resourceclaims resourceclaims/binding resourceclaims/status'),
+    rule('patch update', 'core', 'pods/status'),
     eventsRule,
   ],
   'resourcequota-controller': [
@@ -537,6 +557,11 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
   ],
   'root-ca-cert-publisher': [rule('create update', 'core', 'configmaps'), eventsRule],
   'route-controller': [rule('list watch', 'core', 'nodes'), rule('patch', 'core', 'nodes/status'), eventsRule],
+  'selinux-warning-controller': [
+    rule(read, 'core', 'persistentvolumeclaims persistentvolumes pods'),
+    rule(read, 'storage.k8s.io', 'csidrivers'),
+    eventsRule,
+  ],
   'service-account-controller': [rule('create', 'core', 'serviceaccounts'), eventsRule],
   'service-cidrs-controller': [
     rule('get list patch update watch', 'networking.k8s.io', 'servicecidrs'),
@@ -558,9 +583,16 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('update', 'apps', 'statefulsets/finalizers'),
     rule('create delete get patch update', 'core', 'pods'),
     rule('create delete get list patch update watch', 'apps', 'controllerrevisions'),
-    rule('create get', 'core', 'persistentvolumeclaims'),
-    rule('delete update', 'core', 'persistentvolumeclaims'),
+    rule('create delete get list update watch', 'core', 'persistentvolumeclaims'),
+    rule('update', 'core', 'pods/finalizers'),
     eventsRule,
+  ],
+  'storage-version-migrator-controller': [
+    // Upstream's may also create anything. All controllers would get that right, because they share one identity.
+    rule('list patch', '*', '*'),
+    rule('get', 'apiextensions.k8s.io', 'customresourcedefinitions'),
+    rule('patch', 'apiextensions.k8s.io', 'customresourcedefinitions/status'),
+    rule('update', 'storagemigration.k8s.io', 'storageversionmigrations/status'),
   ],
   'ttl-after-finished-controller': [rule('delete get list watch', 'batch', 'jobs'), eventsRule],
   'ttl-controller': [rule('list patch update watch', 'core', 'nodes'), eventsRule],
@@ -605,6 +637,7 @@ const clusterRoleBindings: Readonly<Record<string, readonly Subject[]>> = {
   'system:kube-dns': [{ kind: 'ServiceAccount', name: 'kube-dns', namespace: 'kube-system' }],
   'system:kube-scheduler': [userSubject('system:kube-scheduler')],
   'system:volume-scheduler': [userSubject('system:kube-scheduler')],
+  'system:cluster-trust-bundle-discovery': [groupSubject('system:serviceaccounts')],
   'system:service-account-issuer-discovery': [groupSubject('system:serviceaccounts')],
 };
 
@@ -625,10 +658,7 @@ interface NamespacedRole {
   readonly subjects: readonly Subject[];
 }
 
-const leaderLockRules = (name: string): readonly PolicyRule[] => [
-  rule('watch', 'core', 'configmaps'),
-  rule('get update', 'core', 'configmaps', name),
-];
+const leaderLockRules = [rule('create get list update watch', 'coordination.k8s.io', 'leases leasecandidates')];
 
 const kubeSystem = 'kube-system';
 const account = (name: string): Subject => ({ kind: 'ServiceAccount', name, namespace: kubeSystem });
@@ -704,13 +734,17 @@ const roles: readonly NamespacedRole[] = [
   {
     namespace: kubeSystem,
     name: 'system::leader-locking-kube-controller-manager',
-    rules: leaderLockRules('kube-controller-manager'),
-    subjects: [userSubject('system:kube-controller-manager'), account('kube-controller-manager')],
+    rules: leaderLockRules,
+    subjects: [
+      userSubject('system:kube-controller-manager'),
+      account('kube-controller-manager'),
+      account('leader-election-controller'),
+    ],
   },
   {
     namespace: kubeSystem,
     name: 'system::leader-locking-kube-scheduler',
-    rules: leaderLockRules('kube-scheduler'),
+    rules: leaderLockRules,
     subjects: [userSubject('system:kube-scheduler'), account('kube-scheduler')],
   },
   {

@@ -75,6 +75,7 @@ export class NodeAuthorizer implements Authorizer, ObjectObserver {
     'leases.coordination.k8s.io': lease,
     'csinodes.storage.k8s.io': csiNode,
     'resourceslices.resource.k8s.io': (node, attributes) => this.#resourceSlice(node, attributes),
+    'podcertificaterequests.certificates.k8s.io': (node, attributes) => this.#podCertificateRequest(node, attributes),
     nodes: ownNode,
     pods: (node, attributes) => this.#pod(node, attributes),
   };
@@ -120,6 +121,17 @@ export class NodeAuthorizer implements Authorizer, ObjectObserver {
           'only the following verbs are allowed for a ResourceSlice: get, watch, list, create, update, patch, delete, deletecollection',
         );
     }
+  }
+
+  #podCertificateRequest(node: string, attributes: AuthorizationAttributes): Verdict {
+    const { verb, subresource } = attributes;
+    if (subresource !== '') return noOpinion('nodes may not access the status subresource of PodCertificateRequests');
+    if (verb === 'create') return allow;
+    if (verb === 'get') return this.#related(node, attributes);
+    if (verb !== 'list' && verb !== 'watch') return noOpinion(`nodes may not ${verb} podcertificaterequests`);
+    return selects(attributes, 'spec.nodeName', node)
+      ? allow
+      : noOpinion('can only list/watch podcertificaterequests with nodeName field selector');
   }
 
   #pod(node: string, attributes: AuthorizationAttributes): Verdict {

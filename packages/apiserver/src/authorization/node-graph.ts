@@ -18,13 +18,14 @@ export class NodeGraph implements ObjectObserver {
     { group: '', resource: 'persistentvolumes' },
     { group: 'storage.k8s.io', resource: 'volumeattachments' },
     { group: 'resource.k8s.io', resource: 'resourceslices' },
+    { group: 'certificates.k8s.io', resource: 'podcertificaterequests' },
   ];
   readonly #pods = new Map<string, { readonly node: string; readonly references: readonly string[] }>();
   /** Number of pods that reference an object, by node and then by `resource/namespace/name`. */
   readonly #counts = new Map<string, Map<string, number>>();
   /** The claim (`namespace/name`) and Secrets of each bound PersistentVolume, by volume name. */
   readonly #volumes = new Map<string, { readonly claim: string; readonly secrets: readonly string[] }>();
-  /** The `spec.nodeName` of VolumeAttachments and ResourceSlices, by `resource/name`. */
+  /** The `spec.nodeName` of VolumeAttachments, ResourceSlices and PodCertificateRequests, by `resource/namespace/name`. */
   readonly #nodes = new Map<string, string>();
 
   observe({ type, resource: { resource }, object }: ObjectChange): void {
@@ -44,8 +45,8 @@ export class NodeGraph implements ObjectObserver {
         return;
       default: {
         const { nodeName } = (object as KubeObject & Partial<VolumeAttachment | ResourceSlice>).spec ?? {};
-        if (isGone || nodeName === undefined) this.#nodes.delete(`${resource}/${name}`);
-        else this.#nodes.set(`${resource}/${name}`, nodeName);
+        if (isGone || nodeName === undefined) this.#nodes.delete(`${resource}/${namespace}/${name}`);
+        else this.#nodes.set(`${resource}/${namespace}/${name}`, nodeName);
       }
     }
   }
@@ -57,7 +58,8 @@ export class NodeGraph implements ObjectObserver {
         return this.#pods.get(`${namespace}/${name}`)?.node === node;
       case 'volumeattachments':
       case 'resourceslices':
-        return this.#nodes.get(`${resource}/${name}`) === node;
+      case 'podcertificaterequests':
+        return this.#nodes.get(`${resource}/${namespace}/${name}`) === node;
       case 'persistentvolumes': {
         const volume = this.#volumes.get(name);
         return volume !== undefined && this.#has(node, `persistentvolumeclaims/${volume.claim}`);

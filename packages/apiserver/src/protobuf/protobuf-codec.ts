@@ -10,7 +10,7 @@
  */
 import type * as Protobuf from 'protobufjs';
 import { ProtobufMessages } from './messages.ts';
-import { ProtobufReader } from './protobuf-reader.ts';
+import { readMessage } from './protobuf-reader.ts';
 import { ProtobufWriter } from './protobuf-writer.ts';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -21,7 +21,7 @@ interface TypeMeta {
 }
 
 const magic = Buffer.from('k8s\0');
-const unknownMessage = 'k8s.io.apimachinery.pkg.runtime.Unknown';
+const unknownMessage = 'runtime.Unknown';
 /** The fields of Unknown after the object: an empty contentEncoding and contentType, which upstream sends. */
 const unknownTail = Buffer.from([0x1a, 0, 0x22, 0]);
 export const FRAME_HEAD_BYTES = 4;
@@ -35,7 +35,6 @@ export function isProtobuf(bytes: Buffer): boolean {
 
 interface Loaded {
   readonly messages: ProtobufMessages;
-  readonly reader: ProtobufReader;
   readonly writer: ProtobufWriter;
 }
 
@@ -46,8 +45,7 @@ class ProtobufCodec {
   #load(): Loaded {
     if (this.#loaded === undefined) {
       const { messages, protobuf } = ProtobufMessages.load();
-      const reader = new ProtobufReader(messages);
-      this.#loaded = { messages, reader, writer: new ProtobufWriter(messages, protobuf) };
+      this.#loaded = { messages, writer: new ProtobufWriter(protobuf) };
     }
     return this.#loaded;
   }
@@ -64,8 +62,8 @@ class ProtobufCodec {
   decode(body: Buffer, aliases?: ReadonlyMap<string, string>): Record<string, unknown> {
     if (!isProtobuf(body))
       throw new Error('provided data does not appear to be a protobuf message, expected prefix "k8s\\0"');
-    const { messages, reader } = this.#load();
-    const { typeMeta, raw } = reader.read(this.#unknown(messages), body.subarray(magic.length)) as {
+    const { messages } = this.#load();
+    const { typeMeta, raw } = readMessage(this.#unknown(messages), body.subarray(magic.length)) as {
       readonly typeMeta?: TypeMeta;
       readonly raw?: string;
     };
@@ -77,7 +75,7 @@ class ProtobufCodec {
     return {
       kind,
       ...(apiVersion === '' ? {} : { apiVersion }),
-      ...reader.read(type, Buffer.from(raw ?? '', 'base64')),
+      ...readMessage(type, Buffer.from(raw ?? '', 'base64')),
     };
   }
 

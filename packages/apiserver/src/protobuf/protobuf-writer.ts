@@ -4,9 +4,9 @@
  */
 import type * as Protobuf from 'protobufjs';
 import { LargeInteger, parseTime, withGoEscapes } from '@naru/api';
-import type { ProtobufMessages } from './messages.ts';
+import { isList, optionsOf } from './messages.ts';
 import { RawJson } from './raw-fields.ts';
-import { apiextensionsPackage, schemaUnions } from './schema-unions.ts';
+import { schemaUnions } from './schema-unions.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 type WriteValue = (writer: Protobuf.Writer, value: unknown) => void;
@@ -26,12 +26,10 @@ interface Plan {
 const tagOf = (id: number, wireType: number): number => ((id << 3) | wireType) >>> 0;
 
 export class ProtobufWriter {
-  readonly #messages: ProtobufMessages;
   readonly #protobuf: typeof Protobuf;
   readonly #plans = new Map<Protobuf.Type, Plan>();
 
-  constructor(messages: ProtobufMessages, protobuf: typeof Protobuf) {
-    this.#messages = messages;
+  constructor(protobuf: typeof Protobuf) {
     this.#protobuf = protobuf;
   }
 
@@ -48,14 +46,14 @@ export class ProtobufWriter {
     const plan: Plan = { fields: new Map(), inlined: [] };
     // Cache the plan before filling it, because message types can be recursive.
     this.#plans.set(type, plan);
-    const { inlined, keys } = this.#messages.shapeOf(type);
     for (const field of type.fieldsArray) {
-      if (inlined.has(field))
+      const { inline, key = field.name } = optionsOf(field);
+      if (inline === true)
         plan.inlined.push({
           tag: tagOf(field.id, LENGTH_DELIMITED),
           plan: this.#planOf(field.resolvedType as Protobuf.Type),
         });
-      else plan.fields.set(keys.get(field) ?? field.name, this.#fieldWriter(field));
+      else plan.fields.set(key, this.#fieldWriter(field));
     }
     return plan;
   }
@@ -99,7 +97,7 @@ export class ProtobufWriter {
 
   #messageWriter(type: Protobuf.Type): WriteValue {
     const name = type.fullName.slice(1);
-    const special = specialWriters[name];
+    const special = isList(type) ? writeItems : specialWriters[name];
     if (special !== undefined) return special;
     const plan = this.#planOf(type);
     const union = schemaUnions[name];
@@ -147,8 +145,6 @@ const writeItems: WriteValue = (writer, value) => {
   for (const each of value as readonly unknown[]) writer.uint32(tag.one).string(String(each));
 };
 
-const NANOS_PER_SECOND = 1e9;
-
 const writeTime: WriteValue = (writer, value) =>
   void writer.uint32(varint.one).int64(Math.floor(parseTime(String(value)) / 1000));
 
@@ -160,22 +156,16 @@ const writeMicroTime: WriteValue = (writer, value) => {
 
 /** Encoders for messages with a custom JSON form, such as Quantity and Time. */
 const specialWriters: Readonly<Record<string, WriteValue>> = {
-  'k8s.io.apimachinery.pkg.api.resource.Quantity': (writer, value) => void writer.uint32(tag.one).string(String(value)),
-  'k8s.io.apimachinery.pkg.apis.meta.v1.Time': writeTime,
-  'k8s.io.apimachinery.pkg.apis.meta.v1.MicroTime': writeMicroTime,
-  'k8s.io.apimachinery.pkg.apis.meta.v1.Duration': (writer, value) =>
-    void writer.uint32(varint.one).int64(Number.parseFloat(String(value)) * NANOS_PER_SECOND),
-  'k8s.io.apimachinery.pkg.apis.meta.v1.FieldsV1': writeRaw,
-  'k8s.io.apimachinery.pkg.apis.meta.v1.Verbs': writeItems,
-  'k8s.io.apimachinery.pkg.runtime.RawExtension': writeRaw,
-  [`${apiextensionsPackage}.JSON`]: (writer, value) => (value === null ? undefined : writeRaw(writer, value)),
-  'k8s.io.apimachinery.pkg.util.intstr.IntOrString': (writer, value) => {
+  'resource.Quantity': (writer, value) => void writer.uint32(tag.one).string(String(value)),
+  'meta.v1.Time': writeTime,
+  'meta.v1.MicroTime': writeMicroTime,
+  'meta.v1.FieldsV1': writeRaw,
+  'runtime.RawExtension': writeRaw,
+  'apiextensions.v1.JSON': (writer, value) => (value === null ? undefined : writeRaw(writer, value)),
+  'intstr.IntOrString': (writer, value) => {
     const isText = typeof value === 'string';
     writer.uint32(varint.one).int32(isText ? 1 : 0);
     if (isText) writer.uint32(tag.secondString).string(value);
     else writer.uint32(varint.two).int32(Number(value));
   },
-  'k8s.io.api.authentication.v1.ExtraValue': writeItems,
-  'k8s.io.api.authorization.v1.ExtraValue': writeItems,
-  'k8s.io.api.certificates.v1.ExtraValue': writeItems,
 };

@@ -6,8 +6,6 @@ interface Union {
   readonly toFields: (json: unknown) => Fields;
 }
 
-export const apiextensionsPackage = 'k8s.io.apiextensions_apiserver.pkg.apis.apiextensions.v1';
-
 function schemaOrList(list: string): Union {
   return {
     toJson: (fields) => fields[list] ?? fields['schema'],
@@ -17,9 +15,9 @@ function schemaOrList(list: string): Union {
 
 /** By message name. */
 export const schemaUnions: Readonly<Record<string, Union>> = {
-  [`${apiextensionsPackage}.JSONSchemaPropsOrArray`]: schemaOrList('jSONSchemas'),
-  [`${apiextensionsPackage}.JSONSchemaPropsOrStringArray`]: schemaOrList('property'),
-  [`${apiextensionsPackage}.JSONSchemaPropsOrBool`]: {
+  'apiextensions.v1.JSONSchemaPropsOrArray': schemaOrList('jSONSchemas'),
+  'apiextensions.v1.JSONSchemaPropsOrStringArray': schemaOrList('property'),
+  'apiextensions.v1.JSONSchemaPropsOrBool': {
     toJson: ({ schema, allows }) => schema ?? allows ?? false,
     toFields: (json) => (typeof json === 'boolean' ? { allows: json } : { allows: true, schema: json }),
   },

@@ -246,6 +246,7 @@ const returnsDeletedObject: ReadonlySet<string> = new Set([
   'csidrivers.storage.k8s.io',
   'csinodes.storage.k8s.io',
   'deviceclasses.resource.k8s.io',
+  'devicetaintrules.resource.k8s.io',
   'persistentvolumeclaims.',
   'persistentvolumes.',
   'pods.',

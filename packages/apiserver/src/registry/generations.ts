@@ -5,6 +5,7 @@ const generationGroups: ReadonlySet<string> = new Set([
   'admissionregistration.k8s.io',
   'apiextensions.k8s.io',
   'apps',
+  'autoscaling',
   'batch',
   'flowcontrol.apiserver.k8s.io',
   'networking.k8s.io',
@@ -13,6 +14,7 @@ const generationGroups: ReadonlySet<string> = new Set([
 ]);
 const generationResources: ReadonlySet<string> = new Set([
   'deviceclasses',
+  'devicetaintrules',
   'endpointslices',
   'pods',
   'podtemplates',

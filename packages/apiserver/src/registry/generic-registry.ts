@@ -52,7 +52,7 @@ import type { StorageHooks, Transition } from './storage-hooks.ts';
 import type { StorageVersion } from './storage-version.ts';
 import { toStoredValue } from './stored-formats.ts';
 import type { ResourceRegistration, Strategy, StrategyContext } from './strategy.ts';
-import { dropDisabledFields } from './strategies/unused-fields.ts';
+import { dropUnusedFields } from './strategies/unused-fields.ts';
 import { TemplateFields } from './template-fields.ts';
 import { trackFields } from './track-fields.ts';
 
@@ -213,7 +213,7 @@ export class GenericRegistry {
   ): Promise<WrittenObject | undefined> {
     const { strategy, resource } = this;
     const { resourceVersion = '' } = object.metadata;
-    for (const warning of dropDisabledFields(resource, { object }, this.#options.enabledGates)) context.warn(warning);
+    this.#dropUnusedFields({ object }, context);
     dropDuplicateOwners(object.metadata, context);
     fillObjectMeta(object.metadata, { uid: this.#options.uuid(), now: formatTime(context.nowMs) });
     if (tracksGeneration(resource)) object.metadata.generation = 1;
@@ -489,10 +489,8 @@ export class GenericRegistry {
     dropDuplicateOwners(object.metadata, context);
     keepObjectMeta(object.metadata, old.metadata);
     const errors = validateObjectMetaUpdate(object.metadata, old.metadata);
-    if (subresource !== 'status')
-      for (const warning of dropDisabledFields(resource, { object, old }, this.#options.enabledGates))
-        context.warn(warning);
     if (subresource === 'status') {
+      this.#dropUnusedFields({ object, old, part: 'status' }, context);
       if (strategy.prepareForStatusUpdate !== undefined)
         strategy.prepareForStatusUpdate(object, old, strategyContext(context));
       else keepAllButStatus(object, old, strategy);
@@ -507,11 +505,11 @@ export class GenericRegistry {
       const own = strategy.subresources?.[subresource];
       if (own === undefined) throw new Error(`${resource.resource} have no strategy for ${subresource}`);
       own.prepareForUpdate(object, old, strategyContext(context));
-      for (const warning of dropDisabledFields(resource, { object, old }, this.#options.enabledGates))
-        context.warn(warning);
+      this.#dropUnusedFields({ object, old }, context);
       this.#bumpGeneration(object, old, context);
       this.check(object, [...errors, ...own.validateUpdate(object, old)]);
     } else {
+      this.#dropUnusedFields({ object, old }, context);
       this.#prepareMainUpdate(object, old, context);
       const ownErrors = await this.#pass(() =>
         this.#ratchetErrors(
@@ -524,7 +522,8 @@ export class GenericRegistry {
     // Skip warnings if the generation is unchanged, so that controllers are not warned about a spec that they did not write.
     const { generation } = object.metadata;
     if (subresource === '' && (generation === undefined || generation !== old.metadata.generation))
-      for (const warning of strategy.warnings?.(object) ?? []) context.warn(warning);
+      for (const warning of strategy.warnings?.(object, old) ?? []) context.warn(warning);
+    if (subresource === 'status') for (const warning of strategy.statusWarnings?.(object) ?? []) context.warn(warning);
     const transition = subresource === '' ? await this.hooks.beforeUpdate?.(object, old, context) : undefined;
     await orRollback(
       transition,
@@ -539,6 +538,10 @@ export class GenericRegistry {
     validateOld: () => readonly FieldError[] | undefined,
   ): readonly FieldError[] {
     return this.resource.schema === undefined ? withoutOldErrors(errors, () => validateOld() ?? []) : errors;
+  }
+
+  #dropUnusedFields(write: Parameters<typeof dropUnusedFields>[1], context: RequestContext): void {
+    for (const each of dropUnusedFields(this.resource.model, write, this.#options.enabledGates)) context.warn(each);
   }
 
   #prepareMainUpdate(object: UnstructuredObject, old: UnstructuredObject, context: UpdateContext): void {

@@ -12,7 +12,7 @@ import {
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
-import { dnsSubdomain } from '@naru/api/rules';
+import { dnsSubdomain, validateAnnotations, validateLabels } from '@naru/api/rules';
 import { checkPreconditions, type GenericRegistry, type WrittenObject } from './generic-registry.ts';
 import type { RequestContext } from '../request/request-context.ts';
 
@@ -42,6 +42,9 @@ export async function bindPod(
   if (kind !== '' && kind !== 'Node') errors.push(fieldNotSupported('target.kind', kind, ['Node', '<empty>']));
   if (node === '') errors.push(fieldRequired('target.name'));
   else pushAll(errors, dnsSubdomain('target.name', node));
+  // They are copied to the pod.
+  pushAll(errors, validateLabels(binding.metadata.labels, 'metadata.labels'));
+  pushAll(errors, validateAnnotations(binding.metadata.annotations, 'metadata.annotations'));
   // Upstream reports an invalid binding as an internal server error.
   const texts = errors.map(formatFieldError);
   if (texts.length > 0) throw newUnknownError(texts.length === 1 ? (texts[0] ?? '') : `[${texts.join(', ')}]`);

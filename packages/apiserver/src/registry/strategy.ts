@@ -13,61 +13,59 @@ export interface StrategyContext {
   readonly warn?: (message: string) => void;
 }
 
+/** A method, so that a strategy for one kind is assignable to the registry's `Strategy`. */
+interface FieldGetter<T> {
+  get(object: T): string;
+}
+
 /** The strategy of a subresource that updates part of an object, such as `pods/resize`. */
-export interface SubresourceStrategy {
+export interface SubresourceStrategy<T extends KubeObject = UnstructuredObject> {
   /** Restores from `old` the fields that this subresource may not change. */
-  prepareForUpdate(object: UnstructuredObject, old: UnstructuredObject, context: StrategyContext): void;
-  validateUpdate(object: UnstructuredObject, old: UnstructuredObject): readonly FieldError[];
+  prepareForUpdate(object: T, old: T, context: StrategyContext): void;
+  validateUpdate(object: T, old: T): readonly FieldError[];
 }
 
 /**
  * The per-kind logic: defaulting, validation and update rules. PURE: no I/O, no clock.
  * The generic registry has already checked the body's types and unknown fields, and handles ObjectMeta (name, generateName, uid,
  * timestamps, resourceVersion, generation, finalizers, owner references). It does not check required fields: `validate` must.
- * `applyDefaults` and `prepare*` may mutate the new object; `validate*` must not.
+ * `applyDefaults` and `prepare*` may mutate the new object; `validate*` must not. The default `validateUpdate` is `validate`.
  */
-export interface Strategy {
+export interface Strategy<T extends KubeObject = UnstructuredObject> {
   /** Sets defaults. Runs on every incoming object, including the result of a patch, and must be idempotent. */
-  applyDefaults?(object: UnstructuredObject): void;
+  applyDefaults?(object: T): void;
   /** Drops fields that a client may not set on create. Default: drops `status` if there is a status subresource. */
-  prepareForCreate?(object: UnstructuredObject, context: StrategyContext): void;
+  prepareForCreate?(object: T, context: StrategyContext): void;
   /** The initial status of a new object, for kinds whose upstream status has fields that are always serialized. */
   readonly emptyStatus?: Readonly<Record<string, unknown>>;
   /** `context` is undefined when a stored object is validated for ratcheting. */
-  validate?(object: UnstructuredObject, context?: StrategyContext): readonly FieldError[];
+  validate?(object: T, context?: StrategyContext): readonly FieldError[];
   /** Restores fields that an update may not change. Default: keeps the old `status` if there is a status subresource. */
-  prepareForUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: StrategyContext): void;
-  validateUpdate?(
-    object: UnstructuredObject,
-    old: UnstructuredObject,
-    context?: StrategyContext,
-  ): readonly FieldError[];
+  prepareForUpdate?(object: T, old: T, context: StrategyContext): void;
+  validateUpdate?(object: T, old: T, context?: StrategyContext): readonly FieldError[];
   /**
    * Prepares an update of the status subresource. Default: restores all but `status` and `metadata`, then applies `resetFields`.
    */
-  prepareForStatusUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: StrategyContext): void;
-  validateStatusUpdate?(
-    object: UnstructuredObject,
-    old: UnstructuredObject,
-    context?: StrategyContext,
-  ): readonly FieldError[];
+  prepareForStatusUpdate?(object: T, old: T, context: StrategyContext): void;
+  validateStatusUpdate?(object: T, old: T, context?: StrategyContext): readonly FieldError[];
   /**
    * Fields that a write cannot change, such as `spec` or `metadata.labels`, keyed by subresource ('' for the main resource).
    * Default: `spec` for the status subresource; otherwise `status`, if there is a status subresource.
    */
   readonly resetFields?: Readonly<Record<string, readonly string[]>>;
   /** Strategies of the subresources, other than status, that update part of the object. */
-  readonly subresources?: Readonly<Record<string, SubresourceStrategy>>;
+  readonly subresources?: Readonly<Record<string, SubresourceStrategy<T>>>;
   /** Whether an update increments `metadata.generation`. Default: if anything but metadata and status differs. */
-  specChanged?(object: UnstructuredObject, old: UnstructuredObject): boolean;
-  /** Warnings for the client (Warning headers). */
-  warnings?(object: UnstructuredObject): readonly string[];
+  specChanged?(object: T, old: T): boolean;
+  /** Warnings for the client (Warning headers). `old` is set for an update. */
+  warnings?(object: T, old?: T): readonly string[];
+  statusWarnings?(object: T): readonly string[];
   /** Mutates an object when its deletion begins, for example to add a finalizer. */
-  prepareForDelete?(object: UnstructuredObject, context: StrategyContext): void;
+  prepareForDelete?(object: T, context: StrategyContext): void;
   /** The deletion grace period in seconds (pods: 30 by default). Undefined deletes the object immediately. */
-  gracePeriodSeconds?(object: UnstructuredObject, requested: number | undefined): number | undefined;
+  gracePeriodSeconds?(object: T, requested: number | undefined): number | undefined;
   /** Fields usable in field selectors besides metadata.name and metadata.namespace, each with a function that gets its value. */
-  readonly selectableFields?: Readonly<Record<string, (object: UnstructuredObject) => string>>;
+  readonly selectableFields?: Readonly<Record<string, FieldGetter<T>['get']>>;
   /** The propagation policy of a DELETE that does not specify one. Default: Background. */
   readonly defaultPropagation?: 'Background' | 'Orphan';
   /** The warning for a DELETE that does not specify a propagation policy. */

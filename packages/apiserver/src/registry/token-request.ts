@@ -21,6 +21,7 @@ import {
 import type { BoundObject, ServiceAccountTokens } from '../authentication/service-account-tokens.ts';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { VirtualSubresource } from './virtual-resource.ts';
+import { dropUnusedFields } from './strategies/unused-fields.ts';
 
 interface TokenRequestOptions {
   readonly tokens: ServiceAccountTokens;
@@ -56,6 +57,7 @@ export function createTokenRequest(options: TokenRequestOptions): VirtualSubreso
     async create(account, object, context) {
       const { dryRun, nowMs } = context;
       const { tokens } = options;
+      for (const warning of dropUnusedFields('AuthenticationV1TokenRequest', { object })) context.warn?.(warning);
       const spec = { ...((object['spec'] ?? {}) as TokenRequestSpec) };
       spec.expirationSeconds ??= DEFAULT_EXPIRATION_SECONDS;
       const isOwnAudience = (spec.audiences ?? []).length === 0;

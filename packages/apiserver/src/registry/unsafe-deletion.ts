@@ -12,13 +12,7 @@ export const UNSAFE_DELETE_OPTION = 'ignoreStoreReadErrorWithClusterBreakingPote
 export const UNSAFE_DELETE_VERB = 'unsafe-delete-ignore-read-errors';
 
 const deleteOptionsKind = { group: 'meta.k8s.io', kind: 'DeleteOptions' };
-const conflictingOptions = [
-  'propagationPolicy',
-  'orphanDependents',
-  'gracePeriodSeconds',
-  'preconditions',
-  'dryRun',
-] as const;
+const conflictingOptions = ['propagationPolicy', 'orphanDependents', 'gracePeriodSeconds', 'preconditions'] as const;
 
 export function isUnsafeDelete(options: DeleteOptions): boolean {
   return options[UNSAFE_DELETE_OPTION] === true;
@@ -49,6 +43,7 @@ export async function deleteUnreadable(
     const kind = { group: resource.group, kind: resource.resource };
     throw newInvalid(kind, name, [fieldInvalid(UNSAFE_DELETE_OPTION, true, detail)]);
   }
+  if (options.dryRun !== undefined) return;
   const result = await store.delete(key, error.modRevision);
   if (!result.succeeded && result.current !== undefined) throw newModifiedConflict(resource, name);
 }

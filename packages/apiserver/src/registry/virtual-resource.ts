@@ -10,6 +10,8 @@ export interface VirtualRequest {
   readonly signal?: AbortSignal;
   /** Adds an annotation to the audit event. */
   annotate?(key: string, value: string): void;
+  /** Sends the client a warning. */
+  readonly warn?: (message: string) => void;
 }
 
 /** A resource that is computed and never stored. */

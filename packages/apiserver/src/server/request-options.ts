@@ -7,8 +7,8 @@ import {
   fieldRequired,
   fieldTooLong,
   integerParameter,
+  newBadRequest,
   newInvalid,
-  newUnknownError,
   pushAll,
   validateSchema,
   type DeleteOptions,
@@ -76,17 +76,16 @@ export function deleteOptionsOf(query: URLSearchParams, body: RequestBody | unde
 }
 
 /** Source location of upstream's scheme for options, which its "no kind is registered" error quotes. */
-const OPTIONS_SCHEME = 'pkg/apis/meta/internalversion/scheme/register.go:27';
+const OPTIONS_SCHEME = 'k8s.io/apimachinery/pkg/apis/meta/internalversion/scheme/register.go:27';
 
 function bodyDeleteOptions(body: RequestBody): DeleteOptions {
   const { value } = parseBody(body, 'DeleteOptions');
   const { error } = validateSchema('V1DeleteOptions', value);
-  // Upstream does not classify these errors, so they are 500s.
-  if (error !== undefined) throw newUnknownError(error);
+  if (error !== undefined) throw newBadRequest(error);
   const options: DeleteOptions = value;
   const { kind = '', apiVersion = '' } = options;
   if (kind !== '' && kind !== 'DeleteOptions')
-    throw newUnknownError(
+    throw newBadRequest(
       kind.endsWith('Options')
         ? `converting (v1.${kind}) to (v1.DeleteOptions): unknown conversion`
         : `no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)} in scheme "${OPTIONS_SCHEME}"`,

@@ -103,8 +103,9 @@ export function likelyValues(
 
 function likelyValue(name: string, field: FieldSchema): fc.Arbitrary<unknown> | undefined {
   if (field.type === 'ref') return undefined;
-  if (field.enum !== undefined && field.enum.length > 0) {
-    const value = fc.constantFrom(...field.enum);
+  const values = field.enum ?? field.knownValues;
+  if (values !== undefined) {
+    const value = fc.constantFrom(...values);
     return field.type === 'array' ? value.map((each) => [each]) : value;
   }
   if (field.type === 'integer') return name.endsWith('ort') ? port : small;

@@ -42,7 +42,7 @@ await t.test("workloads get upstream's defaults", (t) => {
       'StatefulSet',
       workload({ serviceName: 's' }),
       (object) => [spec(object)['podManagementPolicy'], spec(object)['updateStrategy']],
-      ['OrderedReady', { type: 'RollingUpdate', rollingUpdate: { partition: 0 } }],
+      ['OrderedReady', { type: 'RollingUpdate', rollingUpdate: { partition: 0, maxUnavailable: 1 } }],
     ],
   ]);
   t.end();

@@ -52,7 +52,21 @@ const autoscaler = (fields: object) => ({
 await t.test('minReplicas must be between 1 and maxReplicas', async (t) => {
   checkErrors(t, [
     [kind, autoscaler({ minReplicas: 2 }), []],
-    [kind, autoscaler({ minReplicas: 0 }), ['spec.minReplicas: Invalid value: 0: must be greater than or equal to 1']],
+    [
+      kind,
+      autoscaler({ minReplicas: 0 }),
+      [
+        'spec.metrics: Forbidden: must specify at least one Object or External metric to support scaling to zero replicas',
+      ],
+    ],
+    [
+      kind,
+      autoscaler({
+        minReplicas: 0,
+        metrics: [{ type: 'External', external: { metric: { name: 'q' }, target: { type: 'Value', value: '1' } } }],
+      }),
+      [],
+    ],
     [
       kind,
       autoscaler({ minReplicas: 3 }),

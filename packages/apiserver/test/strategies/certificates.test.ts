@@ -11,9 +11,9 @@ await t.test("a CSR records the requester's identity, not the one in its spec", 
   checkDefaults(t, [
     [
       'CertificateSigningRequest',
-      { spec: { username: 'mallory', groups: ['system:masters'], signerName: 'a/b' } },
+      { spec: { username: 'mallory', groups: ['system:masters'], signerName: 'a.io/b' } },
       spec,
-      { username: 'alice', groups: ['devs'], signerName: 'a/b' },
+      { username: 'alice', groups: ['devs'], signerName: 'a.io/b' },
     ],
   ]);
   t.end();
@@ -23,7 +23,7 @@ await t.test('the usages of a CSR must be unique', (t) => {
   checkErrors(t, [
     [
       'CertificateSigningRequest',
-      { spec: { request, signerName: 'a/b', usages: ['signing', 'client auth', 'signing'] } },
+      { spec: { request, signerName: 'a.io/b', usages: ['signing', 'client auth', 'signing'] } },
       ['spec.usages[2]: Duplicate value: "signing"'],
     ],
   ]);
@@ -34,7 +34,7 @@ await t.test('the name of a CSR may be any path segment', (t) => {
   const csr = builtInResources.find(({ resource }) => resource === 'certificatesigningrequests');
   if (csr === undefined) throw new Error('no such resource');
   t.strictSame(nameProblems('Bad_Name', nameRuleOf(csr)), []);
-  t.strictSame(nameProblems('a/b', nameRuleOf(csr)), ["may not contain '/'"]);
+  t.strictSame(nameProblems('a.io/b', nameRuleOf(csr)), ["may not contain '/'"]);
   t.end();
 });
 

@@ -15,6 +15,7 @@ import {
   checkUpdates,
   type UpdateCase,
 } from './strategy-fixture.ts';
+import { dropUnusedFields } from '../../src/registry/strategies/unused-fields.ts';
 
 await t.test("invalid pods are rejected with upstream's errors", (t) => {
   checkErrors(t, [
@@ -357,7 +358,7 @@ await t.test('likely mistakes in pods and pod templates cause warnings', async (
 
 await t.test('setting an unsupported field causes a warning', async (t) => {
   const warningsOf = (kind: string, fields: Json): readonly string[] =>
-    strategyOf(kind).warnings?.(objectOf(kind, fields)) ?? [];
+    dropUnusedFields(`V1${kind}`, { object: objectOf(kind, fields) });
   const podSpec = { securityContext: { seLinuxChangePolicy: 'Recursive' }, containers: [container()] };
   const found = ['securityContext.seLinuxChangePolicy: has no effect: SELinux volume relabeling is not supported'];
   t.same(

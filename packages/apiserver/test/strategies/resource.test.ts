@@ -20,7 +20,7 @@ await t.test('device requests need unique names, and one of exactly and firstAva
     [
       'ResourceClaim',
       claim({ name: 'a', exactly: gpu }, { name: 'a', exactly: gpu }),
-      ['spec.devices.requests[1].name: Duplicate value: "a"'],
+      ['spec.devices.requests[1]: Duplicate value: "a"'],
     ],
     [
       'ResourceClaim',

@@ -33,6 +33,7 @@ await t.test('a CSIDriver requires attachment by default, and has its optional f
     volumeLifecycleModes: ['Persistent'],
     requiresRepublish: false,
     seLinuxMount: false,
+    preventPodSchedulingIfMissing: false,
   });
 });
 

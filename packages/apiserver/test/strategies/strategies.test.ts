@@ -1,4 +1,4 @@
-import { builtInResources } from '@naru/api';
+import { builtInResources, normalizeZeroValues } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { registrationFor } from '../../src/registry/resource-stack.ts';
 import { context, objectOf, type Json } from './strategy-fixture.ts';
@@ -17,6 +17,10 @@ await t.test('no strategy or table throws on an object with missing fields', (t)
       for (const shape of shapes) {
         const object = objectOf(resource.kind, shape);
         const old = objectOf(resource.kind, shape);
+        for (const valueOf of Object.values(strategy.selectableFields ?? {})) valueOf(old);
+        table.cells(old);
+        // As decoding does.
+        for (const each of [object, old]) normalizeZeroValues(resource.model, each);
         strategy.applyDefaults?.(object);
         strategy.prepareForCreate?.(object, context);
         strategy.validate?.(object);
@@ -25,8 +29,6 @@ await t.test('no strategy or table throws on an object with missing fields', (t)
         strategy.prepareForStatusUpdate?.(object, old, context);
         strategy.warnings?.(object);
         strategy.gracePeriodSeconds?.(object, undefined);
-        for (const valueOf of Object.values(strategy.selectableFields ?? {})) valueOf(old);
-        table.cells(old);
       }
     }, `${resource.resource}.${resource.group}`);
   }

@@ -74,7 +74,7 @@ await t.test('concurrent protobuf lists encode each object once, and a changed o
 await t.test(
   'the passes over a CRD take separate turns of the event loop, however many CRDs are written',
   async (t) => {
-    const original = { ...customResourceDefinitionStrategy };
+    const original: Strategy = { ...customResourceDefinitionStrategy };
     t.teardown(() => void Object.assign(customResourceDefinitionStrategy, original));
     const passes = { inThisTurn: 0, most: 0, all: 0 };
     const onTurn = (): void => {

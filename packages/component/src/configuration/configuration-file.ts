@@ -99,10 +99,16 @@ function wrapDecodeErrors<T>(flag: string, decode: () => T): T {
  */
 export async function followFile(
   { path, text }: ConfigurationFile,
-  options: { readonly clock: Clock; readonly logger: Logger; readonly apply: (text: string) => Promise<void> },
+  options: {
+    readonly clock: Clock;
+    readonly logger: Logger;
+    readonly apply: (text: string) => Promise<void>;
+    /** Default: `readText`. */
+    readonly read?: (path: string) => Promise<string>;
+  },
   signal: AbortSignal,
 ): Promise<void> {
-  const { clock, logger, apply } = options;
+  const { clock, logger, apply, read = readText } = options;
   let seen = text;
   while (!signal.aborted) {
     await realTime(clock)
@@ -110,7 +116,7 @@ export async function followFile(
       .catch(() => undefined);
     if (signal.aborted) return;
     try {
-      const now = await readText(path);
+      const now = await read(path);
       if (now === seen) continue;
       seen = now;
       await apply(now);

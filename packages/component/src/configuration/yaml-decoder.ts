@@ -205,3 +205,10 @@ class NodeDecoder {
 function excessive(): YamlError {
   return new YamlError('document contains excessive aliasing');
 }
+
+/** Splits a stream of documents as kubectl does. Unlike YAML, it ends the last line, and needs no space between a separator and a comment. */
+export function splitYamlDocuments(text: string): string[] {
+  return (/(?:^|\n)[ \t]*$/u.test(text) ? text : `${text}\n`)
+    .split(/(?<=^|\n)(?=---(?:[\s#]|$))/u)
+    .map((each) => each.replace(/^---#/u, '--- #'));
+}

@@ -18,6 +18,7 @@ import type { JsonGeneralName } from '@peculiar/x509';
 import type { CertificateRequest } from './certificate-request.ts';
 import { contentOf, der, membersOf, oid, type Tag } from './der.ts';
 import { encodePrivateKey, keyTypeOf, type KeyType } from './keys.ts';
+import { encodePem } from './pem.ts';
 
 /** A certificate and its private key, in PEM. */
 export interface KeyPairPem {
@@ -224,7 +225,7 @@ function extensionsOf(
 function signedPem(label: string, content: Buffer, key: KeyObject): string {
   const { hash, identifier } = algorithmOf(key);
   const signed = der('sequence', content, identifier, der('bitString', [0], sign(hash, content, key)));
-  return `-----BEGIN ${label}-----\n${signed.toString('base64').replaceAll(/.{1,64}/gu, '$&\n')}-----END ${label}-----\n`;
+  return encodePem({ type: label, bytes: signed });
 }
 
 function signCertificate(issuer: Issuer, subject: Subject, profile: CertificateProfile): string {

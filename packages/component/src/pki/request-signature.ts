@@ -1,6 +1,6 @@
 /** Verifies the self-signature of a PKCS #10 request, with the algorithms and messages of Go's crypto/x509. */
-import { constants, createPublicKey, verify } from 'node:crypto';
-import { contentOf, membersOf, oid } from './der.ts';
+import { constants, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
+import { contentOf, der, membersOf, oid } from './der.ts';
 
 const pemBlock = /-----BEGIN ([^-]+)-----([^-]+)-----END \1-----/u;
 
@@ -49,10 +49,17 @@ export function requestProblem(pem: string): string | undefined {
   }
 }
 
-function signatureProblem(request: Buffer): string | undefined {
+/** The public key of a request in DER. @throws Error if the request is malformed */
+export function publicKeyOfRequest(request: Buffer): KeyObject {
+  const [, , key = Buffer.alloc(0)] = membersOf(membersOf(request)[0]);
+  return createPublicKey({ key, type: 'spki', format: 'der' });
+}
+
+/** Like `requestProblem`, for a request in DER. @throws Error if it is malformed */
+export function signatureProblem(request: Buffer): string | undefined {
   const none = Buffer.alloc(0);
   const [content = none, algorithm, signature = none] = membersOf(request);
-  const key = createPublicKey({ key: membersOf(content)[2] ?? none, type: 'spki', format: 'der' });
+  const key = publicKeyOfRequest(request);
   if (key.asymmetricKeyType === 'ec' && !curves.has(key.asymmetricKeyDetails?.namedCurve ?? ''))
     return 'x509: unsupported elliptic curve';
   const [identifier = none, parameters] = membersOf(algorithm);
@@ -68,4 +75,15 @@ function signatureProblem(request: Buffer): string | undefined {
   return verify(hash, content, { key, ...padding }, contentOf(signature).content.subarray(1))
     ? undefined
     : failures[type];
+}
+
+/** A request in DER with no subject or extensions. It only proves possession of the key. */
+export function emptyRequestOf(privateKey: KeyObject): Buffer {
+  const type = privateKey.asymmetricKeyType;
+  const [id, , hash] = algorithms.find((each) => each[1] === type && each[2] !== 'sha1') ?? [];
+  if (id === undefined) throw new Error(`unsupported key type ${type}`);
+  const key = createPublicKey(privateKey).export({ type: 'spki', format: 'der' });
+  const content = der('sequence', der('integer', [0]), der('sequence'), key, der(0xa0));
+  const algorithm = der('sequence', oid(id), type === 'rsa' ? der('null') : []);
+  return der('sequence', content, algorithm, der('bitString', [0], sign(hash, content, privateKey)));
 }

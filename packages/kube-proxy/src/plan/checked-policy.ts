@@ -1,5 +1,6 @@
 /** Parses NetworkPolicies. Stored ones may predate today's validation, so nothing in a spec is taken on trust. */
 import {
+  type Model,
   cidrCovers,
   labelSelectorFrom,
   namespaceOf,
@@ -44,8 +45,7 @@ export interface CheckedPolicy {
 type WireEgress = NonNullable<NonNullable<NetworkPolicy['spec']>['egress']>[number];
 type WirePeer = NonNullable<WireEgress['to']>[number];
 type WirePort = NonNullable<WireEgress['ports']>[number];
-/** The generated type calls the field `from` `_from`. */
-type WireRule = WireEgress & { readonly from?: readonly WirePeer[] };
+type WireRule = WireEgress & Model<'V1NetworkPolicyIngressRule'>;
 
 /**
  * Never throws, and fails closed: an invalid rule allows nothing, and a policy with an invalid `podSelector` isolates its whole

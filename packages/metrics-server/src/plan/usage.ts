@@ -51,7 +51,7 @@ interface PodMetrics extends KubeObject {
   readonly containers: readonly { readonly name: string; readonly usage: Amounts }[];
 }
 
-export const apiVersion = 'metrics.k8s.io/v1beta1';
+const apiVersion = 'metrics.k8s.io/v1beta1';
 
 const amountsOf = ({ cores, memoryBytes }: Usage): Amounts => ({
   cpu: `${Math.trunc(cores * 1e9)}n`,

@@ -7,11 +7,12 @@ import {
   findProgram,
   hasCapability,
   hasProgram,
+  isInUserNamespace,
   readOrEmpty,
   tryProgramSync,
   withSystemPath,
 } from '@naru/node';
-import { isInUserNamespace, missingForUser } from './user-requirements.ts';
+import { missingForUser } from './user-requirements.ts';
 
 type Programs = readonly (readonly [program: string, debianPackage: string])[];
 

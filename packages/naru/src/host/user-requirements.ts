@@ -29,11 +29,6 @@ function read(path: string): string {
   }
 }
 
-/** Root in a user namespace has all capabilities, but none over the host's resources. */
-export function isInUserNamespace(): boolean {
-  return !/^(?:0\s+0\s+4294967295)?$/u.test(read('/proc/self/uid_map'));
-}
-
 function currentUser(): User | undefined {
   try {
     return userInfo();

@@ -3,7 +3,7 @@ import { glob, readdir, readFile, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { integerOf, isJsonObject, parseJson, type KubeObject } from '@naru/api';
-import { decodeText, decodeYaml } from '@naru/component/configuration';
+import { decodeText, decodeYaml, splitYamlDocuments } from '@naru/component/configuration';
 import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../cluster-error.ts';
 
@@ -52,10 +52,7 @@ function leadingJson(text: string): { readonly values: unknown[]; readonly end: 
 }
 
 function decodeYamlDocuments(text: string): unknown[] {
-  // Unlike YAML, kubectl ends the last line, and needs no space between a separator and a comment.
-  const documents = (/(?:^|\n)[ \t]*$/u.test(text) ? text : `${text}\n`)
-    .split(/(?<=^|\n)(?=---(?:[\s#]|$))/u)
-    .map((each) => each.replace(/^---#/u, '--- #'));
+  const documents = splitYamlDocuments(text);
   return documents.map((document, index) => {
     try {
       return decodeYaml(document, { integerOf }).value;

@@ -17,25 +17,25 @@ import { refuse } from '../refusal.ts';
 import { snapshotOf, type DynamicMutation } from '../reinvocation.ts';
 import { applyMutatedObject } from '../webhooks/mutated-object.ts';
 import { applyVersionedMutation } from '../webhooks/versioned-attributes.ts';
-import { isExempt } from '../webhooks/match-resources.ts';
 import { applications, evaluate, type Application, type PolicyOptions } from './policy-evaluation.ts';
 import { PolicySource, type CompiledPolicy } from './policy-source.ts';
+import { withStatic, type StaticManifests } from '../static-manifests.ts';
 
 type Mutation = Model<'V1Mutation'>;
 type MutatingPolicySpec = Model<'V1MutatingAdmissionPolicySpec'>;
 
 /** Admission plugin that applies MutatingAdmissionPolicies. */
-export function mutatingPolicies({ authorizer }: PolicyOptions): DynamicMutation {
-  const source = new PolicySource<MutatingPolicySpec>(
-    mutatingAdmissionPolicies,
-    mutatingAdmissionPolicyBindings,
-    withoutMessages,
+export function mutatingPolicies({ authorizer }: PolicyOptions, manifests?: StaticManifests): DynamicMutation {
+  const list = withStatic(
+    manifests,
+    () =>
+      new PolicySource<MutatingPolicySpec>(mutatingAdmissionPolicies, mutatingAdmissionPolicyBindings, withoutMessages),
   );
   return {
     name: 'MutatingAdmissionPolicy',
-    handles: (operation, resource) => operation !== 'DELETE' && !isExempt(resource) && !isReview(resource),
+    handles: (operation, resource) => operation !== 'DELETE' && !isReview(resource),
     async begin(attributes, store) {
-      const policies = attributes.object === undefined ? [] : source.list(store);
+      const policies = attributes.object === undefined ? [] : list(store, attributes.resource);
       const rounds = policies.map((policy) => new PolicyRound(policy, attributes, { store, authorizer }));
       let changed = false;
       for (const round of rounds) changed = (await round.run(() => true)) || changed;

@@ -1,7 +1,7 @@
 /** Caches compiled policies with their bindings, and recompiles them when any policy or binding changes. */
 import type { KubeObject, Model, Resource, Stored } from '@naru/api';
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
-import type { StoredObjects } from '../../cache/stored-objects.ts';
+import type { ConfigurationObjects } from '../static-manifests.ts';
 import { compileConditions, conditionVariables, type CompiledCondition } from '../../webhook/match-conditions.ts';
 import type { MatchCriteria, Rule } from '../webhooks/match-resources.ts';
 
@@ -69,7 +69,7 @@ export class PolicySource<Spec extends PolicySpec> {
     this.#rewrite = rewrite;
   }
 
-  list(store: StoredObjects): readonly CompiledPolicy<Spec>[] {
+  list(store: ConfigurationObjects): readonly CompiledPolicy<Spec>[] {
     const revisions = `${store.changedRevision(this.#policies)} ${store.changedRevision(this.#bindings)}`;
     if (revisions === this.#revisions) return this.#compiled;
     const bindings = store.list(this.#bindings).map((each: Stored<Policy>) => ({

@@ -11,9 +11,9 @@ import { CelBudgetError, CelError } from '@naru/cel';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import { isReview, type AdmissionAttributes, type AdmissionPlugin } from '../../registry/admission.ts';
 import { refuse } from '../refusal.ts';
-import { isExempt } from '../webhooks/match-resources.ts';
 import { applications, evaluate, type Application, type PolicyOptions } from './policy-evaluation.ts';
 import { PolicySource, type CompiledBinding, type CompiledPolicy } from './policy-source.ts';
+import { withStatic, type StaticManifests } from '../static-manifests.ts';
 
 type Validation = Model<'V1Validation'>;
 export type ValidatingPolicySpec = Model<'V1ValidatingAdmissionPolicySpec'>;
@@ -28,14 +28,17 @@ interface Failure {
 }
 
 /** Admission plugin that enforces ValidatingAdmissionPolicies. */
-export function validatingPolicies({ authorizer }: PolicyOptions): AdmissionPlugin {
-  const source = new PolicySource<ValidatingPolicySpec>(validatingAdmissionPolicies, validatingAdmissionPolicyBindings);
+export function validatingPolicies({ authorizer }: PolicyOptions, manifests?: StaticManifests): AdmissionPlugin {
+  const list = withStatic(
+    manifests,
+    () => new PolicySource<ValidatingPolicySpec>(validatingAdmissionPolicies, validatingAdmissionPolicyBindings),
+  );
   return {
     name: 'ValidatingAdmissionPolicy',
-    handles: (_operation, resource) => !isExempt(resource) && !isReview(resource),
+    handles: (_operation, resource) => !isReview(resource),
     async validate(attributes, store) {
       const denials: Failure[] = [];
-      for (const policy of source.list(store))
+      for (const policy of list(store, attributes.resource))
         for (const failure of await failuresOf(policy, attributes, { store, authorizer })) {
           const actions = failure.binding.spec.validationActions ?? ['Deny'];
           if (actions.includes('Deny')) denials.push(failure);

@@ -8,25 +8,25 @@ import {
 } from '@naru/api';
 import { messageOf } from '@naru/component';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
-import type { AdmissionAttributes } from '../../registry/admission.ts';
+import { isReview, type AdmissionAttributes } from '../../registry/admission.ts';
 import { snapshotOf, type DynamicMutation } from '../reinvocation.ts';
 import { applyMutatedObject } from './mutated-object.ts';
-import { isExempt } from './match-resources.ts';
 import { applyVersionedMutation } from './versioned-attributes.ts';
 import { callWebhook, webhookAttributes, type CompiledWebhook, type WebhookCallOptions } from './webhook-call.ts';
 import { WebhookSource } from './webhook-source.ts';
+import { withStatic, type StaticManifests } from '../static-manifests.ts';
 
 /**
  * Calls the webhooks of MutatingWebhookConfigurations sequentially. A webhook with `reinvocationPolicy: IfNeeded` is called again
  * if the object changed after its first call.
  */
-export function mutatingWebhooks(options: WebhookCallOptions): DynamicMutation {
-  const source = new WebhookSource(mutatingWebhookConfigurations);
+export function mutatingWebhooks(options: WebhookCallOptions, manifests?: StaticManifests): DynamicMutation {
+  const list = withStatic(manifests, () => new WebhookSource(mutatingWebhookConfigurations));
   return {
     name: 'MutatingAdmissionWebhook',
-    handles: (_operation, resource) => !isExempt(resource),
+    handles: (_operation, resource) => !isReview(resource),
     async begin(attributes, store) {
-      const webhooks = source.list(store);
+      const webhooks = list(store, attributes.resource);
       const seen = new Map<CompiledWebhook, string>();
       let changed = false;
       for (const webhook of webhooks) changed = (await invoke(webhook, attributes, store, seen)) || changed;

@@ -1,5 +1,5 @@
 import type { KubeObject, Resource } from '@naru/api';
-import type { StoredObjects } from '../../cache/stored-objects.ts';
+import type { ConfigurationObjects } from '../static-manifests.ts';
 import { compileWebhook, type CompiledWebhook, type Webhook } from './webhook-call.ts';
 
 type Configuration = KubeObject & { readonly webhooks?: readonly unknown[] };
@@ -16,7 +16,7 @@ export class WebhookSource<T extends Configuration> {
     this.#resource = resource;
   }
 
-  list(store: StoredObjects): readonly CompiledWebhook[] {
+  list(store: ConfigurationObjects): readonly CompiledWebhook[] {
     const revision = store.changedRevision(this.#resource);
     if (revision === this.#revision) return this.#webhooks;
     const configurations = store.list(this.#resource);

@@ -16,7 +16,6 @@ import {
 import { standardFinalizers } from '@naru/api/rules';
 import { compileSchemaRules } from '@naru/cel';
 import { withoutOldErrors } from '../old-errors.ts';
-import { keepAllButStatusAndManagedFields } from './reset-fields.ts';
 import type { Strategy, StrategyContext } from '../strategy.ts';
 import { embeddedResourceErrors } from './embedded-resource-rules.ts';
 import { errorsBelow } from './errors-below.ts';
@@ -82,8 +81,7 @@ export function customResourceStrategy({
     allowUnconditionalUpdate: false,
     validate: (object, context) => validate(object, { warn: context?.warn }),
     validateUpdate: (object, old, context) => validate(object, { old, warn: context?.warn }),
-    resetFields: { status: ['spec'] },
-    prepareForStatusUpdate: keepAllButStatusAndManagedFields,
+    resetFields: { status: ['metadata', 'spec'] },
     validateStatusUpdate: (object, old, context) => validate(object, { old, warn: context?.warn, isStatus: true }),
     ...(hasStatus ? {} : { specChanged: differsBeyondMetadata }),
     selectableFields,

@@ -1,4 +1,4 @@
-import type { Resource, UnstructuredObject } from '@naru/api';
+import type { Resource } from '@naru/api';
 import type { Strategy } from '../strategy.ts';
 import * as admission from './admissionregistration/admission-policies.ts';
 import { apiServiceStrategy } from './apiregistration/api-service.ts';
@@ -23,6 +23,10 @@ import { serviceCidrStrategy } from './networking/service-cidr.ts';
 import { persistentVolumeClaimStrategy } from './core/persistent-volume-claim.ts';
 import { podStrategy } from './core/pod.ts';
 import { csrStrategy } from './certificates/certificate-signing-request.ts';
+import { clusterTrustBundleStrategy } from './certificates/cluster-trust-bundle.ts';
+import { podCertificateRequestStrategy } from './certificates/pod-certificate-request.ts';
+import { deviceTaintRuleStrategy } from './resource/device-taint-rule.ts';
+import { storageVersionMigrationStrategy } from './storagemigration/storage-version-migration.ts';
 import { hpaStrategy } from './autoscaling/horizontal-pod-autoscaler.ts';
 import { limitRangeStrategy } from './core/limit-range.ts';
 import { mutatingWebhookStrategy, validatingWebhookStrategy } from './admissionregistration/webhook-configuration.ts';
@@ -37,7 +41,6 @@ import { persistentVolumeStrategy } from './core/persistent-volume.ts';
 import { storageClassStrategy, volumeAttributesClassStrategy } from './storage/storage-class.ts';
 import { controllerRevisionStrategy } from './apps/controller-revision.ts';
 import { podTemplateStrategy } from './core/pod-template.ts';
-import { hasUnusedFields, unusedFieldWarnings } from './unused-fields.ts';
 import * as workloads from './apps/workloads.ts';
 import { serviceAccountStrategy } from './core/service-account.ts';
 
@@ -75,6 +78,8 @@ export const strategies: Readonly<Record<string, Strategy>> = {
   'cronjobs.batch': batch.cronJobStrategy,
   'jobs.batch': batch.jobStrategy,
   'certificatesigningrequests.certificates.k8s.io': csrStrategy,
+  'clustertrustbundles.certificates.k8s.io': clusterTrustBundleStrategy,
+  'podcertificaterequests.certificates.k8s.io': podCertificateRequestStrategy,
   'leases.coordination.k8s.io': leaseStrategy,
   'endpointslices.discovery.k8s.io': endpointSliceStrategy,
   'ipaddresses.networking.k8s.io': ipAddressStrategy,
@@ -91,6 +96,7 @@ export const strategies: Readonly<Record<string, Strategy>> = {
   'rolebindings.rbac.authorization.k8s.io': rbac.roleBindingStrategy,
   'roles.rbac.authorization.k8s.io': rbac.roleStrategy,
   'deviceclasses.resource.k8s.io': deviceClassStrategy,
+  'devicetaintrules.resource.k8s.io': deviceTaintRuleStrategy,
   'resourceclaims.resource.k8s.io': resourceClaimStrategy,
   'resourceclaimtemplates.resource.k8s.io': resourceClaimTemplateStrategy,
   'resourceslices.resource.k8s.io': resourceSliceStrategy,
@@ -101,16 +107,11 @@ export const strategies: Readonly<Record<string, Strategy>> = {
   'storageclasses.storage.k8s.io': storageClassStrategy,
   'volumeattributesclasses.storage.k8s.io': volumeAttributesClassStrategy,
   'volumeattachments.storage.k8s.io': csi.volumeAttachmentStrategy,
+  'storageversionmigrations.storagemigration.k8s.io': storageVersionMigrationStrategy,
 };
 
 /** The strategy of a resource. The fallback strategy checks only the fields that the schema requires. */
 export function strategyFor({ group, resource, model }: Pick<Resource, 'group' | 'resource' | 'model'>): Strategy {
   const key = group === '' ? resource : `${resource}.${group}`;
-  const strategy: Strategy = strategies[key] ?? { validate: (object) => requiredFieldErrors(model, object) };
-  if (!hasUnusedFields(key)) return strategy;
-  const warnings = (object: UnstructuredObject): string[] => [
-    ...(strategy.warnings?.(object) ?? []),
-    ...unusedFieldWarnings(key, object),
-  ];
-  return { ...strategy, warnings };
+  return strategies[key] ?? { validate: (object) => requiredFieldErrors(model, object) };
 }

@@ -1,7 +1,10 @@
-import type {
-  ValidatingAdmissionPolicy,
-  ValidatingAdmissionPolicyBinding,
-  ValidatingWebhookConfiguration,
+import {
+  formatLabelSelector,
+  type Model,
+  type MutatingAdmissionPolicy,
+  type ValidatingAdmissionPolicy,
+  type ValidatingAdmissionPolicyBinding,
+  type ValidatingWebhookConfiguration,
 } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
@@ -12,23 +15,32 @@ export const webhookConfigurationTable: TableConvertor = tableOf<ValidatingWebho
   ageColumn(),
 ]);
 
-export const validatingAdmissionPolicyTable: TableConvertor = tableOf<ValidatingAdmissionPolicy>([
+const paramKindOf = ({ spec }: { readonly spec?: { readonly paramKind?: Model<'V1ParamKind'> } }): string =>
+  spec?.paramKind === undefined ? '<unset>' : `${spec.paramKind.apiVersion ?? ''}/${spec.paramKind.kind ?? ''}`;
+
+export const mutatingAdmissionPolicyTable: TableConvertor = tableOf<MutatingAdmissionPolicy>([
   nameColumn(),
-  column('Validations', ({ spec }) => (spec?.validations ?? []).length, { type: 'integer' }),
-  column('ParamKind', ({ spec }) =>
-    spec?.paramKind === undefined ? '<unset>' : `${spec.paramKind.apiVersion ?? ''}/${spec.paramKind.kind ?? ''}`,
-  ),
+  column('Mutations', ({ spec }) => (spec?.mutations ?? []).length, { type: 'integer' }),
+  column('ParamKind', paramKindOf),
   ageColumn(),
 ]);
 
-export const validatingAdmissionPolicyBindingTable: TableConvertor = tableOf<ValidatingAdmissionPolicyBinding>([
+export const validatingAdmissionPolicyTable: TableConvertor = tableOf<ValidatingAdmissionPolicy>([
+  nameColumn(),
+  column('Validations', ({ spec }) => (spec?.validations ?? []).length, { type: 'integer' }),
+  column('ParamKind', paramKindOf),
+  ageColumn(),
+]);
+
+/** The table of both kinds of bindings. */
+export const policyBindingTable: TableConvertor = tableOf<ValidatingAdmissionPolicyBinding>([
   nameColumn(),
   column('PolicyName', ({ spec }) => spec?.policyName ?? ''),
   column('ParamRef', ({ spec }) => {
     const reference = spec?.paramRef;
     if (reference === undefined) return '<unset>';
     const { namespace = '', name = '' } = reference;
-    return namespace === '' ? name : `${namespace}/${name}`;
+    return name === '' ? formatLabelSelector(reference.selector) : `${namespace || '*'}/${name}`;
   }),
   ageColumn(),
 ]);

@@ -127,11 +127,7 @@ export const secretTable: TableConvertor = tableOf<Secret>([
   ageColumn(),
 ]);
 
-export const serviceAccountTable: TableConvertor = tableOf<ServiceAccount>([
-  nameColumn(),
-  column('Secrets', ({ secrets }) => (secrets ?? []).length),
-  ageColumn(),
-]);
+export const serviceAccountTable: TableConvertor = tableOf<ServiceAccount>([nameColumn(), ageColumn()]);
 
 function formatEndpoints({ subsets }: Endpoints): string {
   const list = (subsets ?? []).flatMap(({ addresses = [], ports = [] }) =>

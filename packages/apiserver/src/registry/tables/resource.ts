@@ -1,6 +1,7 @@
-import type { KubeObject, ResourceClaim, ResourceSlice } from '@naru/api';
+import type { DeviceTaintRule, KubeObject, ResourceClaim, ResourceSlice } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
+import { ageOf } from './duration.ts';
 
 /** The table of DeviceClass and ResourceClaimTemplate. */
 export const nameAndAgeTable: TableConvertor = tableOf<KubeObject>([nameColumn(), ageColumn()]);
@@ -28,5 +29,14 @@ export const resourceSliceTable: TableConvertor = tableOf<ResourceSlice>([
   column('Node', ({ spec }) => spec?.nodeName ?? ''),
   column('Driver', ({ spec }) => spec?.driver ?? ''),
   column('Pool', ({ spec }) => spec?.pool?.name ?? ''),
+  ageColumn(),
+]);
+
+export const deviceTaintRuleTable: TableConvertor = tableOf<DeviceTaintRule>([
+  nameColumn(),
+  column('Key', ({ spec }) => spec?.taint?.key),
+  column('Value', ({ spec }) => spec?.taint?.value ?? ''),
+  column('Effect', ({ spec }) => spec?.taint?.effect),
+  column('TimeAdded', ({ spec }) => ageOf(spec?.taint?.timeAdded)),
   ageColumn(),
 ]);

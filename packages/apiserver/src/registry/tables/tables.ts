@@ -9,6 +9,7 @@ import type {
   ResourceQuota,
   RoleBinding,
   RuntimeClass,
+  StorageVersionMigration,
 } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { firstOf, SHOWN_MAX } from './cells.ts';
@@ -39,9 +40,12 @@ import {
 } from './storage.ts';
 import { flowSchemaTable, priorityLevelConfigurationTable } from './flowcontrol.ts';
 import { hpaTable } from './autoscaling.ts';
-import { nameAndAgeTable, resourceClaimTable, resourceSliceTable } from './resource.ts';
+import { customResourceDefinitionTable } from './apiextensions.ts';
+import { clusterTrustBundleTable, podCertificateRequestTable } from './certificates.ts';
+import { deviceTaintRuleTable, nameAndAgeTable, resourceClaimTable, resourceSliceTable } from './resource.ts';
 import {
-  validatingAdmissionPolicyBindingTable,
+  mutatingAdmissionPolicyTable,
+  policyBindingTable,
   validatingAdmissionPolicyTable,
   webhookConfigurationTable,
 } from './admissionregistration.ts';
@@ -171,6 +175,19 @@ const priorityClassTable: TableConvertor = tableOf<PriorityClass>([
   column('PreemptionPolicy', ({ preemptionPolicy }) => preemptionPolicy ?? ''),
 ]);
 
+const migrationStates = ['Running', 'Succeeded', 'Failed'];
+
+const migrationTable: TableConvertor = tableOf<StorageVersionMigration>([
+  { ...nameColumn(), format: '' },
+  column('Resource', ({ spec }) => [spec?.resource?.resource, spec?.resource?.group].filter(Boolean).join('.')),
+  column(
+    'Status',
+    ({ status }) =>
+      status?.conditions?.findLast((each) => each.status === 'True' && migrationStates.includes(each.type))?.type ??
+      'Unknown',
+  ),
+]);
+
 /** Keyed by `resource.group`, or by the resource alone for the core group. Unlisted resources use `createdAtTable`. */
 const tables: Readonly<Record<string, TableConvertor>> = {
   componentstatuses: componentStatusTable,
@@ -189,10 +206,13 @@ const tables: Readonly<Record<string, TableConvertor>> = {
   secrets: secretTable,
   serviceaccounts: serviceAccountTable,
   services: serviceTable,
+  'mutatingadmissionpolicies.admissionregistration.k8s.io': mutatingAdmissionPolicyTable,
+  'mutatingadmissionpolicybindings.admissionregistration.k8s.io': policyBindingTable,
   'mutatingwebhookconfigurations.admissionregistration.k8s.io': webhookConfigurationTable,
   'validatingwebhookconfigurations.admissionregistration.k8s.io': webhookConfigurationTable,
   'validatingadmissionpolicies.admissionregistration.k8s.io': validatingAdmissionPolicyTable,
-  'validatingadmissionpolicybindings.admissionregistration.k8s.io': validatingAdmissionPolicyBindingTable,
+  'validatingadmissionpolicybindings.admissionregistration.k8s.io': policyBindingTable,
+  'customresourcedefinitions.apiextensions.k8s.io': customResourceDefinitionTable,
   'apiservices.apiregistration.k8s.io': apiServiceTable,
   'controllerrevisions.apps': controllerRevisionTable,
   'daemonsets.apps': daemonSetTable,
@@ -203,6 +223,8 @@ const tables: Readonly<Record<string, TableConvertor>> = {
   'cronjobs.batch': cronJobTable,
   'jobs.batch': jobTable,
   'certificatesigningrequests.certificates.k8s.io': csrTable,
+  'clustertrustbundles.certificates.k8s.io': clusterTrustBundleTable,
+  'podcertificaterequests.certificates.k8s.io': podCertificateRequestTable,
   'leases.coordination.k8s.io': leaseTable,
   'endpointslices.discovery.k8s.io': endpointSliceTable,
   'flowschemas.flowcontrol.apiserver.k8s.io': flowSchemaTable,
@@ -223,9 +245,11 @@ const tables: Readonly<Record<string, TableConvertor>> = {
   'volumeattachments.storage.k8s.io': volumeAttachmentTable,
   'volumeattributesclasses.storage.k8s.io': volumeAttributesClassTable,
   'deviceclasses.resource.k8s.io': nameAndAgeTable,
+  'devicetaintrules.resource.k8s.io': deviceTaintRuleTable,
   'resourceclaims.resource.k8s.io': resourceClaimTable,
   'resourceclaimtemplates.resource.k8s.io': nameAndAgeTable,
   'resourceslices.resource.k8s.io': resourceSliceTable,
+  'storageversionmigrations.storagemigration.k8s.io': migrationTable,
 };
 
 /** The table of a resource, by group and plural name. */

@@ -41,7 +41,7 @@ const removedVersions: Readonly<Record<string, readonly string[]>> = {
   V1MutatingWebhookConfiguration: beta,
   V1NetworkPolicy: [extensions],
   V1PodDisruptionBudget: beta,
-  V1PriorityClass: alphaAndBeta,
+  V1PriorityClass: beta,
   V1PriorityLevelConfiguration: ['v1beta3'],
   V1ReplicaSet: [extensions, 'v1beta2'],
   V1ResourceClaimTemplate: ['v1beta2'],
@@ -57,7 +57,6 @@ const removedVersions: Readonly<Record<string, readonly string[]>> = {
   V1ValidatingWebhookConfiguration: beta,
   V1VolumeAttachment: alphaAndBeta,
   V1VolumeAttributesClass: alphaAndBeta,
-  V2HorizontalPodAutoscaler: ['v2beta2'],
 };
 
 /** By model, the removed versions that have other fields. */

@@ -110,7 +110,10 @@ const objects: Readonly<Record<Addon, readonly AddonObjects[]>> = {
   'load-balancer': [addressesOf(services, CONTROLLERS), named(leases, LOAD_BALANCER_LEASE.name)],
   // These fields survive `kubectl apply` of upstream's manifest, and keep it from working.
   'metrics-server': [
-    { ...named(apiServices, metrics.apiService), matches: writtenBy('metrics-server', 'spec.caBundle') },
+    ...Object.values(metrics.apiServices).map((name) => ({
+      ...named(apiServices, name),
+      matches: writtenBy('metrics-server', 'spec.caBundle'),
+    })),
     { ...named(services, metrics.service), matches: writtenBy('metrics-server', 'spec.externalName') },
   ],
   'storage-class': [{ ...named(storageClasses, DEFAULT_STORAGE_CLASS), matches: ownedBy(CONTROLLERS, 'provisioner') }],

@@ -32,6 +32,7 @@ import { webhookRuleErrors } from './webhook-rules.ts';
 import { statusOf } from '../spec-of.ts';
 import { validateConditions } from '../conditions.ts';
 import { expressionErrors, validateMatchConditions, webhookVariables } from './expressions.ts';
+import { withReservedNames } from './reserved-names.ts';
 
 type MatchResources = Unvalidated<'V1MatchResources'>;
 type NamedRule = Unvalidated<'V1NamedRuleWithOperations'>;
@@ -301,7 +302,7 @@ function bindingStrategy(isMutating: boolean): Strategy {
   };
 }
 
-export const validatingAdmissionPolicyStrategy = policyStrategy(false);
-export const mutatingAdmissionPolicyStrategy = policyStrategy(true);
-export const validatingAdmissionPolicyBindingStrategy = bindingStrategy(false);
-export const mutatingAdmissionPolicyBindingStrategy = bindingStrategy(true);
+export const validatingAdmissionPolicyStrategy = withReservedNames(policyStrategy(false));
+export const mutatingAdmissionPolicyStrategy = withReservedNames(policyStrategy(true));
+export const validatingAdmissionPolicyBindingStrategy = withReservedNames(bindingStrategy(false));
+export const mutatingAdmissionPolicyBindingStrategy = withReservedNames(bindingStrategy(true));

@@ -12,6 +12,7 @@ import { clientConfigErrors } from './webhook-client-config.ts';
 import { reviewVersionErrors, webhookRuleErrors } from './webhook-rules.ts';
 import type { Strategy } from '../../strategy.ts';
 import { validateMatchConditions, webhookVariables } from './expressions.ts';
+import { withReservedNames } from './reserved-names.ts';
 
 const WEBHOOK_TIMEOUT_SECONDS = 10;
 
@@ -90,6 +91,6 @@ function validateWebhook(path: string, webhook: Webhook): FieldError[] {
   ];
 }
 
-export const mutatingWebhookStrategy = webhookStrategy(true);
+export const mutatingWebhookStrategy = withReservedNames(webhookStrategy(true));
 
-export const validatingWebhookStrategy = webhookStrategy(false);
+export const validatingWebhookStrategy = withReservedNames(webhookStrategy(false));

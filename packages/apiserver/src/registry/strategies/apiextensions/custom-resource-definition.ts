@@ -15,10 +15,10 @@ import {
   newDecodeError,
   pushAll,
   setCondition,
+  someSchema,
   type CustomResourceDefinition,
   type FieldError,
   type JsonSchema,
-  type UnstructuredObject,
 } from '@naru/api';
 import { immutableMessage, invalidAll } from '@naru/api/rules';
 import type { Strategy, StrategyContext } from '../../strategy.ts';
@@ -34,9 +34,25 @@ type Spec = CustomResourceDefinition['spec'];
 type Version = Spec['versions'][number];
 type Condition = NonNullable<NonNullable<CustomResourceDefinition['status']>['conditions']>[number];
 
-const typed = (object: UnstructuredObject): CustomResourceDefinition => object as unknown as CustomResourceDefinition;
+const numberFormats: Readonly<Record<string, readonly string[]>> = {
+  integer: ['int32', 'int64'],
+  number: ['float', 'double'],
+};
 
-export const customResourceDefinitionStrategy: Strategy = {
+/** The formats that validation ignores, because they are unknown or belong to another type. */
+function unrecognizedFormats(definition: CustomResourceDefinition | undefined): ReadonlySet<string> {
+  const found = new Set<string>();
+  for (const version of definition?.spec.versions ?? [])
+    someSchema(schemaOfVersion(version) ?? {}, ({ type = 'string', format }) => {
+      if (format === undefined) return false;
+      if (type === 'string' ? !isKnownFormat(format) : numberFormats[type]?.includes(format) !== true)
+        found.add(format);
+      return false;
+    });
+  return found;
+}
+
+export const customResourceDefinitionStrategy: Strategy<CustomResourceDefinition> = {
   allowUnconditionalUpdate: false,
   resetFields: { status: ['spec', 'metadata'] },
   applyDefaults(object) {
@@ -59,15 +75,15 @@ export const customResourceDefinitionStrategy: Strategy = {
   },
   prepareForCreate(object) {
     checkDecoding(object, undefined);
-    object['status'] = { storedVersions: storageVersionsOf(object) };
+    object.status = { storedVersions: storageVersionsOf(object) };
   },
   prepareForUpdate(object, old) {
     checkDecoding(object, old);
-    const status = (old['status'] ?? {}) as { storedVersions?: string[] };
+    const status = (old.status ?? {}) as { storedVersions?: string[] };
     const stored = status.storedVersions ?? [];
     const known = new Set(stored);
     const added = storageVersionsOf(object).filter((each) => !known.has(each));
-    object['status'] = added.length === 0 ? status : { ...status, storedVersions: [...stored, ...added] };
+    object.status = added.length === 0 ? status : { ...status, storedVersions: [...stored, ...added] };
   },
   // As upstream, a status update may change metadata, so that one write can finish the cleanup and remove its finalizer.
   prepareForStatusUpdate: (object, old) => keepFields(object, old, 'spec'),
@@ -75,22 +91,26 @@ export const customResourceDefinitionStrategy: Strategy = {
     object.metadata.deletionTimestamp = now;
     const finalizers = object.metadata.finalizers ?? [];
     if (!finalizers.includes(cleanupFinalizer)) object.metadata.finalizers = [...finalizers, cleanupFinalizer];
-    const status = (object['status'] ?? {}) as { conditions?: Condition[] };
+    const status = (object.status ?? {}) as { conditions?: Condition[] };
     const terminating = {
       type: 'Terminating',
       status: 'True',
       reason: 'InstanceDeletionPending',
       message: 'CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon',
     };
-    object['status'] = { ...status, conditions: [...setCondition(status.conditions, terminating as Condition, now)] };
+    object.status = { ...status, conditions: [...setCondition(status.conditions, terminating as Condition, now)] };
   },
-  validate: (object, context) => definitionErrors(typed(object), undefined, context?.warn),
+  validate: (object, context) => definitionErrors(object, undefined, context?.warn),
   validateUpdate: (object, old, context) => [
-    ...definitionErrors(typed(object), typed(old), context?.warn),
-    ...immutableErrors(typed(object), typed(old)),
-    ...changedCaBundleErrors(typed(object), typed(old)),
+    ...definitionErrors(object, old, context?.warn),
+    ...immutableErrors(object, old),
+    ...changedCaBundleErrors(object, old),
   ],
-  validateStatusUpdate: (object) => namesErrors(typed(object).status?.acceptedNames ?? {}, 'status.acceptedNames'),
+  validateStatusUpdate: (object) => namesErrors(object.status?.acceptedNames ?? {}, 'status.acceptedNames'),
+  warnings: (definition, old) =>
+    [...unrecognizedFormats(definition).difference(unrecognizedFormats(old))].map(
+      (format) => `unrecognized format ${JSON.stringify(format)}`,
+    ),
 };
 
 function definitionErrors(
@@ -128,7 +148,7 @@ function decodeSchemas(object: object): string | undefined {
     .find((error) => error !== undefined);
 }
 
-function decodingError(object: UnstructuredObject): string | undefined {
+function decodingError(object: CustomResourceDefinition): string | undefined {
   const statuses = (specOf(object).versions ?? []).map(({ subresources }): unknown => subresources?.status ?? {});
   const wrong = statuses.find((status) => !isJsonObject(status));
   if (wrong === undefined) return decodeSchemas(object);
@@ -136,7 +156,7 @@ function decodingError(object: UnstructuredObject): string | undefined {
 }
 
 /** @throws StatusError BadRequest if a version cannot be decoded, unless the CRD was stored with that error. */
-function checkDecoding(object: UnstructuredObject, old: UnstructuredObject | undefined): void {
+function checkDecoding(object: CustomResourceDefinition, old: CustomResourceDefinition | undefined): void {
   const error = decodingError(object);
   if (error !== undefined && (old === undefined || error !== decodingError(cloneJson(old))))
     throw newDecodeError({ group: 'apiextensions.k8s.io', version: 'v1', kind: object.kind }, error);
@@ -163,7 +183,7 @@ function specOf(object: object): Partial<Spec> {
   return (object as { readonly spec?: Partial<Spec> }).spec ?? {};
 }
 
-function storageVersionsOf(object: UnstructuredObject): string[] {
+function storageVersionsOf(object: CustomResourceDefinition): string[] {
   return (specOf(object).versions ?? []).filter(({ storage }) => storage).map(({ name }) => name);
 }
 

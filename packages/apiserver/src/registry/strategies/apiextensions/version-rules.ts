@@ -22,7 +22,7 @@ const columnTypes = ['boolean', 'date', 'integer', 'number', 'string'];
 const columnFormats = ['byte', 'date', 'date-time', 'double', 'float', 'int32', 'int64', 'password'];
 
 export function schemaOfVersion(version: Version): JsonSchema | undefined {
-  return version.schema?.openAPIV3Schema;
+  return version.schema?.openAPIV3Schema as JsonSchema | undefined;
 }
 
 interface VersionOptions {

@@ -38,8 +38,8 @@ export function setReplicationControllerDefaults(object: UnstructuredObject): vo
   spec.replicas ??= 1;
 }
 
-export function setDeploymentDefaults(object: UnstructuredObject): void {
-  const spec = specWithTemplate(object as unknown as Deployment);
+export function setDeploymentDefaults(object: Deployment): void {
+  const spec = specWithTemplate(object);
   spec.replicas ??= 1;
   spec.strategy ??= {};
   spec.strategy.type ||= 'RollingUpdate';
@@ -52,20 +52,23 @@ export function setDeploymentDefaults(object: UnstructuredObject): void {
   spec.progressDeadlineSeconds ??= 600;
 }
 
-export function setReplicaSetDefaults(object: UnstructuredObject): void {
-  const spec = specWithTemplate(object as unknown as ReplicaSet);
+export function setReplicaSetDefaults(object: ReplicaSet): void {
+  const spec = specWithTemplate(object);
   spec.replicas ??= 1;
 }
 
-export function setStatefulSetDefaults(object: UnstructuredObject): void {
-  const spec = specWithTemplate(object as unknown as StatefulSet);
+export function setStatefulSetDefaults(object: StatefulSet): void {
+  const spec = specWithTemplate(object);
   spec.podManagementPolicy ||= 'OrderedReady';
   const strategy = (spec.updateStrategy ??= {});
   if (!strategy.type) {
     strategy.type = 'RollingUpdate';
     strategy.rollingUpdate ??= {};
   }
-  if (strategy.type === 'RollingUpdate' && strategy.rollingUpdate !== undefined) strategy.rollingUpdate.partition ??= 0;
+  if (strategy.type === 'RollingUpdate' && strategy.rollingUpdate !== undefined) {
+    strategy.rollingUpdate.partition ??= 0;
+    strategy.rollingUpdate.maxUnavailable ??= 1;
+  }
   spec.persistentVolumeClaimRetentionPolicy ??= {};
   spec.persistentVolumeClaimRetentionPolicy.whenDeleted ||= 'Retain';
   spec.persistentVolumeClaimRetentionPolicy.whenScaled ||= 'Retain';
@@ -78,8 +81,8 @@ export function setStatefulSetDefaults(object: UnstructuredObject): void {
   }
 }
 
-export function setDaemonSetDefaults(object: UnstructuredObject): void {
-  const spec = specWithTemplate(object as unknown as DaemonSet);
+export function setDaemonSetDefaults(object: DaemonSet): void {
+  const spec = specWithTemplate(object);
   object.metadata.annotations = { 'deprecated.daemonset.template.generation': '0', ...object.metadata.annotations };
   spec.updateStrategy ??= {};
   spec.updateStrategy.type ||= 'RollingUpdate';
@@ -106,8 +109,8 @@ function setFailurePolicyDefaults({ podFailurePolicy }: NonNullable<Job['spec']>
     for (const pattern of rule.onPodConditions ?? []) pattern.status ||= 'True';
 }
 
-export function setJobDefaults(object: UnstructuredObject): void {
-  const spec = specWithTemplate(object as unknown as Job);
+export function setJobDefaults(object: Job): void {
+  const spec = specWithTemplate(object);
   setJobSpecDefaults(spec);
   spec.manualSelector ??= false;
   const { metadata } = object;
@@ -116,8 +119,8 @@ export function setJobDefaults(object: UnstructuredObject): void {
   if (Object.keys(metadata.labels ?? {}).length === 0 && labels !== undefined) metadata.labels = labels;
 }
 
-export function setCronJobDefaults(object: UnstructuredObject): void {
-  const spec = ((object as unknown as CronJob).spec ??= {} as NonNullable<CronJob['spec']>);
+export function setCronJobDefaults(object: CronJob): void {
+  const spec = (object.spec ??= {} as NonNullable<CronJob['spec']>);
   spec.concurrencyPolicy ||= 'Allow';
   spec.suspend ??= false;
   spec.successfulJobsHistoryLimit ??= 3;

@@ -39,9 +39,10 @@ import {
   setStatefulSetDefaults,
 } from './workload-defaults.ts';
 import { validateLongRunning, validateSelectorAndTemplate } from './workload-rules.ts';
+import { claimWarnings, nameWarnings, warningsOfEach } from '../warnings.ts';
 
-function validateDeployment(object: UnstructuredObject): FieldError[] {
-  const deployment = (object as unknown as Deployment).spec;
+function validateDeployment(object: Deployment): FieldError[] {
+  const deployment = object.spec;
   if (deployment === undefined) return [...validateSelectorAndTemplate(undefined, 'deployment')];
   const { minReadySeconds = 0, progressDeadlineSeconds } = deployment;
   const errors = [
@@ -82,8 +83,8 @@ function validateDeploymentStrategy(path: string, strategy: NonNullable<Deployme
   return errors;
 }
 
-function validateReplicaSet(object: UnstructuredObject): FieldError[] {
-  const replicaSet = (object as unknown as ReplicaSet).spec;
+function validateReplicaSet(object: ReplicaSet): FieldError[] {
+  const replicaSet = object.spec;
   return [
     ...nonNegative('spec.replicas', replicaSet?.replicas),
     ...nonNegative('spec.minReadySeconds', replicaSet?.minReadySeconds),
@@ -111,8 +112,24 @@ function validateReplicationController(object: UnstructuredObject): FieldError[]
   ];
 }
 
-function validateStatefulSet(object: UnstructuredObject): FieldError[] {
-  const set = (object as unknown as StatefulSet).spec;
+function validateStatefulSetRollingUpdate({
+  partition,
+  maxUnavailable = 1,
+}: Model<'V1RollingUpdateStatefulSetStrategy'> = {}): FieldError[] {
+  const path = 'spec.updateStrategy.rollingUpdate';
+  const at = `${path}.maxUnavailable`;
+  return [
+    ...nonNegative(`${path}.partition`, partition),
+    ...intOrPercent(at, maxUnavailable),
+    ...((Number.parseInt(String(maxUnavailable), 10) || 0) === 0
+      ? [fieldInvalid(at, maxUnavailable, 'cannot be 0')]
+      : []),
+    ...notOver100Percent(at, maxUnavailable),
+  ];
+}
+
+function validateStatefulSet(object: StatefulSet): FieldError[] {
+  const set = object.spec;
   if (set === undefined) return validateSelectorAndTemplate(undefined, 'statefulset');
   const { type, rollingUpdate } = set.updateStrategy ?? {};
   const errors: FieldError[] = [];
@@ -129,8 +146,7 @@ function validateStatefulSet(object: UnstructuredObject): FieldError[] {
           "only allowed for updateStrategy 'RollingUpdate'",
         ),
       );
-  } else if (type === 'RollingUpdate')
-    pushAll(errors, nonNegative('spec.updateStrategy.rollingUpdate.partition', rollingUpdate?.partition));
+  } else if (type === 'RollingUpdate') pushAll(errors, validateStatefulSetRollingUpdate(rollingUpdate));
   else errors.push(fieldInvalid('spec.updateStrategy', set.updateStrategy, "must be 'RollingUpdate' or 'OnDelete'"));
   const retention = set.persistentVolumeClaimRetentionPolicy;
   return [
@@ -152,8 +168,8 @@ function validateStatefulSet(object: UnstructuredObject): FieldError[] {
 }
 
 /** Validation on create also covers the immutable fields, which updates do not revalidate. */
-function validateNewStatefulSet(object: UnstructuredObject): FieldError[] {
-  const { serviceName = '', volumeClaimTemplates = [] } = (object as unknown as StatefulSet).spec ?? {};
+function validateNewStatefulSet(object: StatefulSet): FieldError[] {
+  const { serviceName = '', volumeClaimTemplates = [] } = object.spec ?? {};
   return [
     ...validateStatefulSet(object),
     ...(serviceName === '' ? [] : dnsLabel('spec.serviceName', serviceName)),
@@ -199,8 +215,8 @@ function validateStatefulSetUpdate(object: UnstructuredObject, old: Unstructured
   return errors;
 }
 
-function validateDaemonSet(object: UnstructuredObject): FieldError[] {
-  const set = (object as unknown as DaemonSet).spec;
+function validateDaemonSet(object: DaemonSet): FieldError[] {
+  const set = object.spec;
   if (set === undefined) return validateSelectorAndTemplate(undefined, 'daemonset');
   return [
     ...validateSelectorAndTemplate(set, 'daemonset'),
@@ -273,18 +289,20 @@ function validateSelectorUpdate(object: UnstructuredObject, old: UnstructuredObj
   return immutable('spec.selector', selectorOf(object), selectorOf(old));
 }
 
-function workload(
-  applyDefaults: (object: UnstructuredObject) => void,
-  validate: (object: UnstructuredObject) => FieldError[],
-  extra: Partial<Strategy> = {},
-): Strategy {
+const templateWarnings = ({ spec }: UnstructuredObject): string[] =>
+  podWarnings('spec.template', (spec as { template?: PodTemplateSpec } | undefined)?.template);
+
+function workload<T extends UnstructuredObject>(
+  applyDefaults: (object: T) => void,
+  validate: (object: T) => FieldError[],
+  extra: Partial<Strategy<T>> = {},
+): Strategy<T> {
   return {
     applyDefaults,
     validate,
     validateStatusUpdate: validateWorkloadStatus,
     validateUpdate: (object, old) => [...validate(object), ...validateSelectorUpdate(object, old)],
-    warnings: ({ spec }) =>
-      podWarnings('spec.template', (spec as { template?: PodTemplateSpec } | undefined)?.template),
+    warnings: (object, old) => [...nameWarnings(object, old), ...templateWarnings(object)],
     ...extra,
   };
 }
@@ -305,9 +323,18 @@ export const replicationControllerStrategy = workload(setReplicationControllerDe
   defaultPropagation: 'Orphan',
   validateUpdate: validateReplicationController,
 });
-export const statefulSetStrategy = workload(setStatefulSetDefaults, validateNewStatefulSet, {
+export const statefulSetStrategy = workload<StatefulSet>(setStatefulSetDefaults, validateNewStatefulSet, {
   emptyStatus: { replicas: 0, availableReplicas: 0 },
   validateUpdate: validateStatefulSetUpdate,
+  warnings: (set) => [
+    ...templateWarnings(set),
+    ...warningsOfEach('spec.volumeClaimTemplates', set.spec?.volumeClaimTemplates, (path, { spec }) =>
+      claimWarnings(path, spec),
+    ),
+    ...((set.spec?.revisionHistoryLimit ?? 0) < 0
+      ? ['spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended']
+      : []),
+  ],
 });
 const templateGeneration = 'deprecated.daemonset.template.generation';
 
@@ -329,6 +356,7 @@ export const daemonSetStrategy = workload(setDaemonSetDefaults, validateDaemonSe
     updateTemplateGeneration(object);
   },
   validateUpdate: (object, old) => [...validateSelectorUpdate(object, old), ...validateDaemonSet(object)],
+  warnings: templateWarnings,
   prepareForUpdate(object, old) {
     keepFields(object, old, 'status');
     updateTemplateGeneration(object, old);

@@ -1,4 +1,12 @@
-import { fieldInvalid, type FieldError, type UnstructuredObject, type Unvalidated } from '@naru/api';
+import {
+  fieldForbidden,
+  fieldInvalid,
+  fieldRequired,
+  pushAll,
+  type FieldError,
+  type UnstructuredObject,
+  type Unvalidated,
+} from '@naru/api';
 import { nonNegative, requiredPathSegment } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
@@ -19,8 +27,9 @@ function validateTargetVersion({ kind, apiVersion = '' }: Unvalidated<'V2CrossVe
 function validateSpec(object: UnstructuredObject): FieldError[] {
   const { minReplicas = 1, maxReplicas = 0, scaleTargetRef = {}, metrics, behavior } = specOf<HpaSpec>(object);
   const errors: FieldError[] = [];
-  if (minReplicas < 1) errors.push(fieldInvalid('spec.minReplicas', minReplicas, 'must be greater than or equal to 1'));
-  if (maxReplicas < 1) errors.push(fieldInvalid('spec.maxReplicas', maxReplicas, 'must be greater than 0'));
+  pushAll(errors, nonNegative('spec.minReplicas', minReplicas));
+  if (maxReplicas === 0) errors.push(fieldRequired('spec.maxReplicas', 'must be set and greater than 0'));
+  if (maxReplicas < 0) errors.push(fieldInvalid('spec.maxReplicas', maxReplicas, 'must be greater than or equal to 1'));
   if (maxReplicas < minReplicas)
     errors.push(fieldInvalid('spec.maxReplicas', maxReplicas, 'must be greater than or equal to `minReplicas`'));
   return [
@@ -28,6 +37,15 @@ function validateSpec(object: UnstructuredObject): FieldError[] {
     ...requiredPathSegment('spec.scaleTargetRef.kind', scaleTargetRef.kind),
     ...requiredPathSegment('spec.scaleTargetRef.name', scaleTargetRef.name),
     ...validateMetrics(metrics),
+    // The other metrics come from the pods, so nothing would scale up from zero.
+    ...(minReplicas === 0 && metrics?.some(({ type }) => type === 'Object' || type === 'External') !== true
+      ? [
+          fieldForbidden(
+            'spec.metrics',
+            'must specify at least one Object or External metric to support scaling to zero replicas',
+          ),
+        ]
+      : []),
     ...validateBehavior(behavior),
   ];
 }

@@ -9,7 +9,6 @@ import {
   type CronJob,
   type FieldError,
   type Job,
-  type UnstructuredObject,
 } from '@naru/api';
 import {
   domainPrefixedPath,
@@ -28,6 +27,7 @@ import { setCronJobDefaults, setJobDefaults } from '../apps/workload-defaults.ts
 import { validateJobPolicies } from './job-policies.ts';
 import { validateJobStatus } from './job-status.ts';
 import { validateTemplateUpdate } from './job-template-update.ts';
+import { nameWarnings } from '../warnings.ts';
 
 type JobSpec = NonNullable<Job['spec']>;
 
@@ -42,8 +42,8 @@ function generatedLabels({ name = '', uid = '' }: Job['metadata']): Record<strin
 }
 
 /** Generates the Job's selector and pod labels from its UID, unless `manualSelector` is set. */
-function generateSelector(object: UnstructuredObject): void {
-  const { spec, metadata } = object as unknown as Job;
+function generateSelector(object: Job): void {
+  const { spec, metadata } = object;
   if (spec?.template === undefined || spec.manualSelector === true) return;
   spec.template.metadata = {
     ...spec.template.metadata,
@@ -103,8 +103,8 @@ function validateJobSpec(spec: JobSpec | undefined, path: string): FieldError[] 
   return errors;
 }
 
-function validateJob(object: UnstructuredObject): FieldError[] {
-  const { spec, metadata } = object as unknown as Job;
+function validateJob(object: Job): FieldError[] {
+  const { spec, metadata } = object;
   const errors: FieldError[] = [];
   const selector = spec?.selector;
   if (selector === undefined) errors.push(fieldRequired('spec.selector'));
@@ -131,9 +131,9 @@ function validateJob(object: UnstructuredObject): FieldError[] {
   return [...errors, ...validateJobSpec(spec, 'spec')];
 }
 
-function validateJobUpdate(object: UnstructuredObject, oldObject: UnstructuredObject): FieldError[] {
-  const spec = (object as unknown as Job).spec;
-  const old = (oldObject as unknown as Job).spec;
+function validateJobUpdate(object: Job, oldObject: Job): FieldError[] {
+  const spec = object.spec;
+  const old = oldObject.spec;
   const isElastic = spec?.completionMode === 'Indexed' && spec.completions === spec.parallelism;
   return [
     ...validateJob(object),
@@ -148,11 +148,24 @@ function validateJobUpdate(object: UnstructuredObject, oldObject: UnstructuredOb
   ];
 }
 
-export const jobStrategy: Strategy = {
+function jobSpecWarnings(path: string, spec: Job['spec']): string[] {
+  const { completionMode, completions = 0, parallelism = 0 } = spec ?? {};
+  const isLarge = completionMode === 'Indexed' && completions > 1e5 && parallelism > 1e4;
+  return [
+    ...(isLarge
+      ? [
+          `${path}: In Indexed Jobs with a number of completions higher than 10^5 and a parallelism higher than 10^4, Kubernetes might not be able to track completedIndexes when a big number of indexes fail`,
+        ]
+      : []),
+    ...podWarnings(`${path}.template`, spec?.template),
+  ];
+}
+
+export const jobStrategy: Strategy<Job> = {
   applyDefaults: setJobDefaults,
   prepareForCreate(object) {
-    object['status'] = {};
-    const { metadata, spec } = object as unknown as Job;
+    object.status = {};
+    const { metadata, spec } = object;
     // A Job that inherited its template's labels inherits the generated ones too.
     if (metadata.labels === spec?.template?.metadata?.labels) delete metadata.labels;
     generateSelector(object);
@@ -166,24 +179,13 @@ export const jobStrategy: Strategy = {
   orphanWarning:
     'child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning',
   selectableFields: {
-    'status.successful': (object) => String((object as unknown as Job).status?.succeeded ?? 0),
+    'status.successful': (object) => String(object.status?.succeeded ?? 0),
   },
-  warnings(object) {
-    const { name = '' } = object.metadata;
-    const isLabel = !name.includes('.') && name.length <= 63;
-    return [
-      ...(isLabel
-        ? []
-        : [
-            'metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; a DNS label is recommended',
-          ]),
-      ...podWarnings('spec.template', (object as unknown as Job).spec?.template),
-    ];
-  },
+  warnings: (job, old) => [...nameWarnings(job, old), ...jobSpecWarnings('spec', job.spec)],
 };
 
-function validateCronJob(object: UnstructuredObject): FieldError[] {
-  const { spec, metadata } = object as unknown as CronJob;
+function validateCronJob(object: CronJob): FieldError[] {
+  const { spec, metadata } = object;
   const errors: FieldError[] = [];
   const schedule = spec?.schedule ?? '';
   if (schedule === '') errors.push(fieldRequired('spec.schedule'));
@@ -232,10 +234,12 @@ function validateTimeZone(path: string, zone: string | undefined): FieldError[] 
   }
 }
 
-export const cronJobStrategy: Strategy = {
+export const cronJobStrategy: Strategy<CronJob> = {
   emptyStatus: {},
   applyDefaults: setCronJobDefaults,
   validate: validateCronJob,
-  warnings: (object) =>
-    podWarnings('spec.jobTemplate.spec.template', (object as unknown as CronJob).spec?.jobTemplate?.spec?.template),
+  warnings: (cronJob, old) => [
+    ...nameWarnings(cronJob, old),
+    ...jobSpecWarnings('spec.jobTemplate.spec', cronJob.spec?.jobTemplate.spec),
+  ],
 };

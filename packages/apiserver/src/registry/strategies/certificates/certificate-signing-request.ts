@@ -1,5 +1,5 @@
 import { fieldDuplicate, fieldInvalid, fieldRequired, pushAll, type FieldError, type Unvalidated } from '@naru/api';
-import { optionalOneOf } from '@naru/api/rules';
+import { optionalOneOf, validateSignerName } from '@naru/api/rules';
 import { requestProblem } from '@naru/component';
 import { keepAllButStatus } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
@@ -73,15 +73,7 @@ export const csrStrategy: Strategy = {
       if (seen.has(usage)) errors.push(fieldDuplicate(`spec.usages[${i}]`, usage));
       seen.add(usage);
     }
-    if (signerName === '') errors.push(fieldRequired('spec.signerName'));
-    else if (!/^[^/]+\/[^/]+$/u.test(signerName))
-      errors.push(
-        fieldInvalid(
-          'spec.signerName',
-          signerName,
-          'must be a fully qualified domain and path of the form "example.com/signer-name"',
-        ),
-      );
+    pushAll(errors, validateSignerName('spec.signerName', signerName));
     if (expirationSeconds !== undefined && expirationSeconds < CSR_EXPIRATION_SECONDS_MIN)
       errors.push(
         fieldInvalid(

@@ -2,13 +2,12 @@ import { fieldInvalid, pushAll, type FieldError, type Lease } from '@naru/api';
 import { nonNegative } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 
-export const leaseStrategy: Strategy = {
+export const leaseStrategy: Strategy<Lease> = {
   applyDefaults(object) {
-    object['spec'] ??= {};
+    object.spec ??= {};
   },
   allowUnconditionalUpdate: false,
-  validate(object) {
-    const spec = (object as unknown as Lease).spec;
+  validate({ spec }) {
     const errors: FieldError[] = [];
     if (spec?.leaseDurationSeconds !== undefined && spec.leaseDurationSeconds <= 0)
       errors.push(fieldInvalid('spec.leaseDurationSeconds', spec.leaseDurationSeconds, 'must be greater than 0'));
@@ -16,6 +15,5 @@ export const leaseStrategy: Strategy = {
       pushAll(errors, nonNegative('spec.leaseTransitions', spec.leaseTransitions));
     return errors;
   },
-  validateUpdate: (object) => leaseStrategy.validate?.(object) ?? [],
   allowCreateOnUpdate: true,
 };

@@ -12,6 +12,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { dataKey, immutable } from '@naru/api/rules';
+import { keyPairProblem } from '@naru/component';
 import type { Strategy } from '../../strategy.ts';
 import { setSecretDefaults } from './defaults.ts';
 
@@ -74,7 +75,7 @@ const secretKeys: Readonly<Record<string, readonly string[]>> = {
   'kubernetes.io/tls': ['tls.crt', 'tls.key'],
 };
 
-const secretType = (object: UnstructuredObject): string => (object as unknown as Secret).type ?? '';
+const secretType = (object: Secret): string => object.type ?? '';
 
 function validateSecret(object: UnstructuredObject): FieldError[] {
   const data = (object['data'] ?? {}) as Data;
@@ -105,13 +106,18 @@ function isJson(base64: string): boolean {
   }
 }
 
-export const secretStrategy: Strategy = {
+export const secretStrategy: Strategy<Secret> = {
   applyDefaults: setSecretDefaults,
   validate: validateSecret,
   validateUpdate: (object, old) => [
-    ...immutable('type', object['type'], old['type']),
+    ...immutable('type', object.type, old.type),
     ...validateSecret(object),
     ...validateImmutableFields(object, old, ['data']),
   ],
   selectableFields: { type: secretType },
+  warnings({ type, data = {} }) {
+    const pemOf = (key: string): string => Buffer.from(data[key] ?? '', 'base64').toString('latin1');
+    const problem = type === 'kubernetes.io/tls' ? keyPairProblem(pemOf('tls.crt'), pemOf('tls.key')) : undefined;
+    return problem === undefined ? [] : [problem];
+  },
 };

@@ -15,8 +15,7 @@ type Resources = Record<string, string>;
 
 const DEFAULT_CLIENT_IP_TIMEOUT_SECONDS = 10_800;
 
-export function setServiceDefaults(object: UnstructuredObject): void {
-  const service = object as unknown as Service;
+export function setServiceDefaults(service: Service): void {
   const spec = (service.spec ??= {});
   spec.sessionAffinity ||= 'None';
   if (spec.sessionAffinity === 'None') delete spec.sessionAffinityConfig;
@@ -42,9 +41,8 @@ export function setServiceDefaults(object: UnstructuredObject): void {
     if ((ingress.ip ?? '') !== '') ingress.ipMode ??= 'VIP';
 }
 
-export function setEndpointsDefaults(object: UnstructuredObject): void {
-  for (const subset of (object as unknown as Endpoints).subsets ?? [])
-    for (const port of subset.ports ?? []) port.protocol ||= 'TCP';
+export function setEndpointsDefaults(object: Endpoints): void {
+  for (const subset of object.subsets ?? []) for (const port of subset.ports ?? []) port.protocol ||= 'TCP';
 }
 
 export function setEndpointSliceDefaults(object: UnstructuredObject): void {
@@ -55,8 +53,7 @@ export function setEndpointSliceDefaults(object: UnstructuredObject): void {
   }
 }
 
-export function setNamespaceDefaults(object: UnstructuredObject): void {
-  const namespace = object as unknown as Namespace;
+export function setNamespaceDefaults(namespace: Namespace): void {
   const { metadata } = namespace;
   (namespace.status ??= {}).phase ||= 'Active';
   // This label lets selectors match a namespace by name.
@@ -78,16 +75,15 @@ const unknownNode = {
   architecture: '',
 };
 
-export function setNodeDefaults(object: UnstructuredObject): void {
-  const status = ((object as unknown as Node).status ??= {});
+export function setNodeDefaults(object: Node): void {
+  const status = (object.status ??= {});
   status.daemonEndpoints ??= {};
   status.daemonEndpoints.kubeletEndpoint ??= { Port: 0 };
   status.nodeInfo = { ...unknownNode, ...status.nodeInfo };
   if (status.allocatable === undefined && status.capacity !== undefined) status.allocatable = { ...status.capacity };
 }
 
-export function setSecretDefaults(object: UnstructuredObject): void {
-  const secret = object as unknown as Secret;
+export function setSecretDefaults(secret: Secret): void {
   secret.type ||= 'Opaque';
   // `stringData` is write-only: it is merged into `data`, overwriting existing keys.
   if (secret.stringData === undefined) return;
@@ -97,8 +93,7 @@ export function setSecretDefaults(object: UnstructuredObject): void {
   delete secret.stringData;
 }
 
-export function setPersistentVolumeDefaults(object: UnstructuredObject): void {
-  const volume = object as unknown as PersistentVolume;
+export function setPersistentVolumeDefaults(volume: PersistentVolume): void {
   const spec = (volume.spec ??= {});
   (volume.status ??= {}).phase ||= 'Pending';
   spec.persistentVolumeReclaimPolicy ||= 'Retain';

@@ -1,11 +1,12 @@
-import { fieldRequired, pushAll, type Endpoints, type FieldError, type UnstructuredObject } from '@naru/api';
+import { fieldRequired, pushAll, type Endpoints, type FieldError } from '@naru/api';
 import { dnsLabel, dnsSubdomain, endpointAddress, labelName, oneOf, portNumber } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setEndpointsDefaults } from './defaults.ts';
 import { protocols } from '../networking/protocols.ts';
+import { ipWarnings, warningsOfEach } from '../warnings.ts';
 
-function validateEndpoints(object: UnstructuredObject): FieldError[] {
-  return ((object as unknown as Endpoints).subsets ?? []).flatMap((subset, i) => {
+function validateEndpoints(object: Endpoints): FieldError[] {
+  return (object.subsets ?? []).flatMap((subset, i) => {
     const path = `subsets[${i}]`;
     const { addresses = [], notReadyAddresses = [], ports = [] } = subset;
     const errors: FieldError[] = [];
@@ -30,8 +31,16 @@ function validateEndpoints(object: UnstructuredObject): FieldError[] {
   });
 }
 
-export const endpointsStrategy: Strategy = {
+export const endpointsStrategy: Strategy<Endpoints> = {
   applyDefaults: setEndpointsDefaults,
   validate: validateEndpoints,
   allowCreateOnUpdate: true,
+  warnings: ({ metadata, subsets }) =>
+    metadata.labels?.['endpoints.kubernetes.io/managed-by'] === 'endpoint-controller'
+      ? []
+      : warningsOfEach('subsets', subsets, (path, subset) =>
+          (['addresses', 'notReadyAddresses'] as const).flatMap((field) =>
+            warningsOfEach(`${path}.${field}`, subset[field], (at, { ip }) => ipWarnings(`${at}.ip`, ip)),
+          ),
+        ),
 };

@@ -6,19 +6,18 @@ import { keepFields } from '../keep-fields.ts';
 
 const standardFinalizers: ReadonlySet<string> = new Set(['kubernetes', 'orphan', 'foregroundDeletion']);
 
-export const namespaceStrategy: Strategy = {
+export const namespaceStrategy: Strategy<Namespace> = {
   applyDefaults: setNamespaceDefaults,
-  prepareForCreate(object) {
-    const namespace = object as unknown as Namespace;
+  prepareForCreate(namespace) {
     // Set the name label again, because generateName was not yet resolved when defaults were applied.
-    setNamespaceDefaults(object);
+    setNamespaceDefaults(namespace);
     namespace.status = { phase: 'Active' };
     namespace.spec = { ...namespace.spec };
     if (!(namespace.spec.finalizers ?? []).includes('kubernetes'))
       namespace.spec.finalizers = [...(namespace.spec.finalizers ?? []), 'kubernetes'];
   },
   validate: (object) =>
-    ((object as unknown as Namespace).spec?.finalizers ?? []).flatMap((name) => {
+    (object.spec?.finalizers ?? []).flatMap((name) => {
       const errors = labelName('spec.finalizers', name);
       return errors.length > 0 || name.includes('/') || standardFinalizers.has(name)
         ? errors
@@ -32,20 +31,17 @@ export const namespaceStrategy: Strategy = {
     }),
   // `spec.finalizers` can change only through the finalize subresource, so there is nothing to validate.
   validateUpdate: () => [],
-  prepareForUpdate(object, old) {
-    const namespace = object as unknown as Namespace;
-    const before = old as unknown as Namespace;
+  prepareForUpdate(namespace, old) {
     namespace.spec = { ...namespace.spec };
-    if (before.spec?.finalizers === undefined) delete namespace.spec.finalizers;
-    else namespace.spec.finalizers = before.spec.finalizers;
-    keepFields(object, old, 'status');
+    if (old.spec?.finalizers === undefined) delete namespace.spec.finalizers;
+    else namespace.spec.finalizers = old.spec.finalizers;
+    keepFields(namespace, old, 'status');
   },
-  validateStatusUpdate(object) {
-    const { metadata, status } = object as unknown as Namespace;
+  validateStatusUpdate({ metadata, status }) {
     const [wanted, when] =
       metadata.deletionTimestamp === undefined ? ['Active', 'empty'] : ['Terminating', 'not empty'];
     if (status?.phase === wanted) return [];
     return [fieldInvalid('status.Phase', status?.phase, `may only be '${wanted}' if \`deletionTimestamp\` is ${when}`)];
   },
-  selectableFields: { 'status.phase': (object) => (object as unknown as Namespace).status?.phase ?? '' },
+  selectableFields: { 'status.phase': (object) => object.status?.phase ?? '' },
 };

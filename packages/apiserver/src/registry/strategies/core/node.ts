@@ -1,25 +1,26 @@
 import {
   familyOf,
+  fieldDuplicate,
   fieldForbidden,
   fieldInvalid,
   semanticDeepEqual,
   type FieldError,
   type Node,
-  type UnstructuredObject,
 } from '@naru/api';
 import { cidr, duplicates, eachOf, validateResourceAmount, validateTaints } from '@naru/api/rules';
 import type { Strategy, StrategyContext } from '../../strategy.ts';
 import { setNodeDefaults } from './defaults.ts';
 import { keepFields } from '../keep-fields.ts';
 import { statusOf } from '../spec-of.ts';
+import { cidrWarnings, warningsOfEach } from '../warnings.ts';
 
 type NodeStatus = NonNullable<Node['status']>;
 
 const CONTROLLER_MANAGER = 'system:kube-controller-manager';
 
-const nodeOf = (object: UnstructuredObject): NonNullable<Node['spec']> => (object as unknown as Node).spec ?? {};
+const nodeOf = (object: Node): NonNullable<Node['spec']> => object.spec ?? {};
 
-function validateNode(object: UnstructuredObject): FieldError[] {
+function validateNode(object: Node): FieldError[] {
   const { taints, podCIDRs = [] } = nodeOf(object);
   return [
     ...validateTaints('metadata.taints', taints),
@@ -31,7 +32,7 @@ function validateNode(object: UnstructuredObject): FieldError[] {
   ];
 }
 
-function validateNodeResources(object: UnstructuredObject): FieldError[] {
+function validateNodeResources(object: Node): FieldError[] {
   const status = statusOf<NodeStatus>(object);
   return (['capacity', 'allocatable'] as const).flatMap((field) =>
     Object.entries(status[field] ?? {}).flatMap(([name, amount]) =>
@@ -40,16 +41,12 @@ function validateNodeResources(object: UnstructuredObject): FieldError[] {
   );
 }
 
-function validateNodeStatus(object: UnstructuredObject): FieldError[] {
+function validateNodeStatus(object: Node): FieldError[] {
   const addresses = statusOf<NodeStatus>(object).addresses?.map(({ type, address }) => `${type} ${address}`);
   return [...validateNodeResources(object), ...duplicates('status.addresses', addresses)];
 }
 
-function validateNodeUpdate(
-  object: UnstructuredObject,
-  oldObject: UnstructuredObject,
-  context?: StrategyContext,
-): FieldError[] {
+function validateNodeUpdate(object: Node, oldObject: Node, context?: StrategyContext): FieldError[] {
   const spec = nodeOf(object);
   const old = nodeOf(oldObject);
   const errors = validateNode(object);
@@ -67,7 +64,26 @@ function validateNodeUpdate(
   return errors;
 }
 
-export const nodeStrategy: Strategy = {
+const FEATURE_NAME_LENGTH_MAX = 253;
+
+function featureNameProblem(name: string): string | undefined {
+  if (name.length > FEATURE_NAME_LENGTH_MAX) return `must be no more than ${FEATURE_NAME_LENGTH_MAX} characters`;
+  if (/^[A-Z][\dA-Za-z]*(?:\/[A-Za-z][\dA-Za-z]*)*$/u.test(name)) return undefined;
+  return "must start with an UpperCamelCase segment, with subsequent segments separated by '/' (e.g., MyFeature or MyFeature/mySubFeature), and contain only alphanumeric characters and slashes";
+}
+
+function validateDeclaredFeatures({ status }: Node): FieldError[] {
+  const features = status?.declaredFeatures ?? [];
+  return features.flatMap((name, i) => {
+    const [path, previous, problem] = [`status.declaredFeatures[${i}]`, features[i - 1], featureNameProblem(name)];
+    const errors = name === previous ? [fieldDuplicate(path, name)] : [];
+    if (name < (previous ?? '')) errors.push(fieldInvalid(path, name, 'list must be sorted alphabetically'));
+    if (problem !== undefined) errors.push(fieldInvalid(path, name, `invalid feature name "${name}": ${problem}`));
+    return errors;
+  });
+}
+
+export const nodeStrategy: Strategy<Node> = {
   applyDefaults(object) {
     setNodeDefaults(object);
     const spec = nodeOf(object);
@@ -81,7 +97,7 @@ export const nodeStrategy: Strategy = {
   },
   // Keep the status on create, because a kubelet registers its node together with its status.
   prepareForCreate() {},
-  validate: validateNode,
+  validate: (object) => [...validateNode(object), ...validateDeclaredFeatures(object)],
   prepareForUpdate(object, old) {
     keepFields(object, old, 'status');
   },
@@ -89,6 +105,12 @@ export const nodeStrategy: Strategy = {
   prepareForStatusUpdate(object, old) {
     keepFields(object, old, 'spec');
   },
-  validateStatusUpdate: validateNodeStatus,
+  validateStatusUpdate: (object) => [...validateNodeStatus(object), ...validateDeclaredFeatures(object)],
+  warnings: ({ spec }) => [
+    ...(spec?.externalID === undefined
+      ? []
+      : ['spec.externalID: this field is deprecated, and is unused by Kubernetes']),
+    ...warningsOfEach('spec.podCIDRs', spec?.podCIDRs, cidrWarnings),
+  ],
   selectableFields: { 'spec.unschedulable': (object) => String(nodeOf(object).unschedulable ?? false) },
 };

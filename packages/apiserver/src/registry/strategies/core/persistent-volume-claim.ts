@@ -19,10 +19,10 @@ import {
   type DataSource,
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { fractionalBytes } from './pod-warnings.ts';
 import { setPersistentVolumeClaimDefaults } from './defaults.ts';
 import { statusOf } from '../spec-of.ts';
 import { keepFields } from '../keep-fields.ts';
+import { annotationWarnings, claimWarnings, storageClassAnnotation } from '../warnings.ts';
 
 const claimOf = (object: UnstructuredObject): ClaimSpec => object['spec'] ?? {};
 
@@ -154,8 +154,8 @@ export const persistentVolumeClaimStrategy: Strategy = {
   validateStatusUpdate: validateClaimStatus,
   validate: (object) => validateClaimSpec('spec', claimOf(object)),
   validateUpdate: validateClaimUpdate,
-  warnings: (object) =>
-    (['requests', 'limits'] as const).flatMap((part) =>
-      fractionalBytes(`spec.resources.${part}`, claimOf(object).resources?.[part]),
-    ),
+  warnings: (object) => [
+    ...annotationWarnings('metadata.annotations', object.metadata.annotations, storageClassAnnotation),
+    ...claimWarnings('spec', claimOf(object)),
+  ],
 };

@@ -7,6 +7,7 @@ import {
   semanticDeepEqual,
   wellKnownLabels,
   type FieldError,
+  type PersistentVolume,
   type UnstructuredObject,
   type Unvalidated,
 } from '@naru/api';
@@ -23,6 +24,13 @@ import type { Strategy } from '../../strategy.ts';
 import { setPersistentVolumeDefaults } from './defaults.ts';
 import { keepFields } from '../keep-fields.ts';
 import { sourcesOf, validateSource } from './persistent-volume-sources.ts';
+import {
+  annotationWarnings,
+  nodeExpressionWarnings,
+  storageClassAnnotation,
+  volumeTypeWarnings,
+  warningsOfEach,
+} from '../warnings.ts';
 
 type VolumeSpec = Unvalidated<'V1PersistentVolumeSpec'>;
 
@@ -129,7 +137,30 @@ function validatePersistentVolumeUpdate(object: UnstructuredObject, oldObject: U
 
 type VolumeStatus = Unvalidated<'V1PersistentVolumeStatus'>;
 
-export const persistentVolumeStrategy: Strategy = {
+const deprecatedAnnotations = {
+  ...storageClassAnnotation,
+  'volume.beta.kubernetes.io/mount-options': 'deprecated since v1.31; use "mountOptions" attribute instead',
+};
+
+function warnings({ metadata, spec = {} }: PersistentVolume): string[] {
+  const terms = spec.nodeAffinity?.required?.nodeSelectorTerms;
+  return [
+    ...annotationWarnings('metadata.annotations', metadata.annotations, deprecatedAnnotations),
+    ...(spec.persistentVolumeReclaimPolicy === 'Recycle'
+      ? [
+          'spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended approach is to use dynamic provisioning.',
+        ]
+      : []),
+    ...warningsOfEach('spec.nodeAffinity.required.nodeSelectorTerms', terms, nodeExpressionWarnings),
+    // Upstream warns about these two only in pods.
+    ...volumeTypeWarnings(
+      'spec',
+      Object.keys(spec).filter((type) => type !== 'flocker' && type !== 'quobyte'),
+    ),
+  ];
+}
+
+export const persistentVolumeStrategy: Strategy<PersistentVolume> = {
   applyDefaults: setPersistentVolumeDefaults,
   prepareForCreate(object, { now }) {
     object['status'] = { phase: 'Pending', lastPhaseTransitionTime: now };
@@ -144,4 +175,5 @@ export const persistentVolumeStrategy: Strategy = {
     const next = status.phase !== phase && time === lastTime ? now : time;
     object['status'] = { ...status, ...(next === undefined ? {} : { lastPhaseTransitionTime: next }) };
   },
+  warnings,
 };

@@ -168,13 +168,13 @@ function validateUser(path: string, { user }: ContainerStatus, { spec }: Pod): F
   if (spec?.os?.name === 'windows') return [fieldForbidden(path, 'cannot be set for a windows pod')];
   const { uid, gid, supplementalGroups = [] } = user.linux;
   const ids = [
-    ['uid', uid],
-    ['gid', gid],
-    ...supplementalGroups.map((id, i) => [`supplementalGroups[${i}]`, id] as const),
+    ['uid', uid, 2 ** 32 - 1],
+    ['gid', gid, ID_MAX],
+    ...supplementalGroups.map((id, i) => [`supplementalGroups[${i}]`, id, ID_MAX] as const),
   ] as const;
   return ids
-    .filter(([, id]) => id < 0 || id > ID_MAX)
-    .map(([field, id]) => fieldInvalid(`${path}.${field}`, id, `must be between 0 and ${ID_MAX}, inclusive`));
+    .filter(([, id, max]) => id < 0 || id > max)
+    .map(([field, id, max]) => fieldInvalid(`${path}.${field}`, id, `must be between 0 and ${max}, inclusive`));
 }
 
 /** Device health may be reported only for the container's own resources and claims. */

@@ -1,34 +1,26 @@
 /**
  * Warnings for pod and pod template settings that are valid but probably unintended (k8s.io/kubernetes/pkg/api/pod/warnings.go).
  */
-import { tryParseQuantity, wellKnownLabels, type Container, type PodSpec, type PodTemplateSpec } from '@naru/api';
+import { isValidLabelValue, type Container, type PodSpec, type PodTemplateSpec } from '@naru/api';
 import { appArmorPrefix } from '@naru/api/rules';
+import {
+  annotationWarnings,
+  claimWarnings,
+  fractionalBytes,
+  ipWarnings,
+  nodeExpressionWarnings,
+  nodeLabelWarnings,
+  volumeTypeWarnings,
+  warningsOfEach,
+} from '../warnings.ts';
 
-const deprecatedLabels: Readonly<Record<string, string>> = {
-  [wellKnownLabels.betaArch]: 'deprecated since v1.14; use "kubernetes.io/arch" instead',
-  [wellKnownLabels.betaOs]: 'deprecated since v1.14; use "kubernetes.io/os" instead',
-  [wellKnownLabels.betaInstanceType]: 'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead',
-  [wellKnownLabels.betaRegion]: 'deprecated since v1.17; use "topology.kubernetes.io/region" instead',
-  [wellKnownLabels.betaZone]: 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
-};
+const byteResources = ['memory', 'ephemeral-storage'];
 
 const deprecatedAnnotations: Readonly<Record<string, string>> = {
   'scheduler.alpha.kubernetes.io/critical-pod': 'non-functional in v1.16+; use the "priorityClassName" field instead',
   'security.alpha.kubernetes.io/sysctls': 'non-functional in v1.11+; use the "sysctls" field instead',
   'security.alpha.kubernetes.io/unsafe-sysctls': 'non-functional in v1.11+; use the "sysctls" field instead',
   'seccomp.security.alpha.kubernetes.io/pod': 'non-functional in v1.27+; use the "seccompProfile" field instead',
-};
-
-const deprecatedVolumes: Readonly<Record<string, string>> = {
-  photonPersistentDisk: 'deprecated in v1.11, non-functional in v1.16+',
-  gitRepo: 'deprecated in v1.11, and disabled by default in v1.33+',
-  scaleIO: 'deprecated in v1.16, non-functional in v1.22+',
-  flocker: 'deprecated in v1.22, non-functional in v1.25+',
-  storageos: 'deprecated in v1.22, non-functional in v1.25+',
-  quobyte: 'deprecated in v1.22, non-functional in v1.25+',
-  glusterfs: 'deprecated in v1.25, non-functional in v1.26+',
-  cephfs: 'deprecated in v1.28, non-functional in v1.31+',
-  rbd: 'deprecated in v1.28, non-functional in v1.31+',
 };
 
 /** The number of pairs that one check reports. It exceeds what fits in the Warning headers of a response. */
@@ -50,9 +42,7 @@ export function podWarnings(path: string, template: Partial<PodTemplateSpec> | u
   );
   return [
     ...topologyWarnings(at, spec),
-    ...Object.keys(template?.metadata?.annotations ?? {})
-      .filter((key) => Object.hasOwn(deprecatedAnnotations, key))
-      .map((key) => `${prefix}metadata.annotations[${key}]: ${deprecatedAnnotations[key]}`),
+    ...annotationWarnings(`${prefix}metadata.annotations`, template?.metadata?.annotations, deprecatedAnnotations),
     ...volumeWarnings(at, spec),
     ...containers
       // A pod has the field by now, because its annotation was copied.
@@ -77,13 +67,18 @@ export function podWarnings(path: string, template: Partial<PodTemplateSpec> | u
       ({ name }) => name,
       (i, name) => `${at}.imagePullSecrets[${i}].name: duplicate name "${name}"`,
     ),
-    ...fractionalBytes(`${at}.overhead`, spec.overhead),
+    ...warningsOfEach(`${at}.imagePullSecrets`, spec.imagePullSecrets, (each, { name = '' }) =>
+      name === '' ? [`${each}.name: invalid empty name ""`] : [],
+    ),
+    ...fractionalBytes(`${at}.overhead`, spec.overhead, byteResources),
     ...containers.flatMap(containerWarnings),
     ...portWarnings(containers),
     ...((spec.terminationGracePeriodSeconds ?? 0) < 0
       ? [`${at}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1`]
       : []),
     ...affinityWarnings(at, spec),
+    ...warningsOfEach(`${at}.dnsConfig.nameservers`, spec.dnsConfig?.nameservers, ipWarnings),
+    ...warningsOfEach(`${at}.hostAliases`, spec.hostAliases, (each, { ip }) => ipWarnings(`${each}.ip`, ip)),
   ];
 }
 
@@ -102,34 +97,36 @@ function duplicates<T>(
 }
 
 function topologyWarnings(at: string, spec: PodSpec): string[] {
-  const found = Object.keys(spec.nodeSelector ?? {})
-    .filter((key) => Object.hasOwn(deprecatedLabels, key))
-    .map((key) => `${at}.nodeSelector[${key}]: ${deprecatedLabels[key]}`);
-  const { requiredDuringSchedulingIgnoredDuringExecution: required, preferredDuringSchedulingIgnoredDuringExecution } =
-    spec.affinity?.nodeAffinity ?? {};
+  const {
+    requiredDuringSchedulingIgnoredDuringExecution: required,
+    preferredDuringSchedulingIgnoredDuringExecution: preferred,
+  } = spec.affinity?.nodeAffinity ?? {};
   const affinity = `${at}.affinity.nodeAffinity`;
-  const terms = [
-    ...(required?.nodeSelectorTerms ?? []).map((term, i) => ({
-      term,
-      path: `${affinity}.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[${i}]`,
-    })),
-    ...(preferredDuringSchedulingIgnoredDuringExecution ?? []).map(({ preference }, i) => ({
-      term: preference,
-      path: `${affinity}.preferredDuringSchedulingIgnoredDuringExecution[${i}].preference`,
-    })),
+  return [
+    ...Object.keys(spec.nodeSelector ?? {}).flatMap((key) => nodeLabelWarnings(`${at}.nodeSelector[${key}]:`, key)),
+    ...warningsOfEach(
+      `${affinity}.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms`,
+      required?.nodeSelectorTerms,
+      nodeExpressionWarnings,
+    ),
+    ...warningsOfEach(
+      `${affinity}.preferredDuringSchedulingIgnoredDuringExecution`,
+      preferred,
+      (path, { preference }) => [
+        ...nodeExpressionWarnings(`${path}.preference`, preference),
+        // Validation checks the values of required terms only.
+        ...warningsOfEach(`${path}.preference.matchExpressions`, preference?.matchExpressions, (each, { values }) =>
+          warningsOfEach(`${each}.values`, values, (place, value) =>
+            isValidLabelValue(value).map((problem) => `${place}: ${value} is invalid, ${problem}`),
+          ),
+        ),
+      ],
+    ),
+    ...warningsOfEach(`${at}.topologySpreadConstraints`, spec.topologySpreadConstraints, (path, each) => [
+      ...nodeLabelWarnings(`${path}.topologyKey: ${each.topologyKey} is`, each.topologyKey),
+      ...(each.labelSelector === undefined ? [noPod(path)] : []),
+    ]),
   ];
-  for (const { term, path } of terms)
-    // The spec may not have been validated, so required fields may be missing.
-    for (const [i, { key }] of (term?.matchExpressions ?? []).entries())
-      if (Object.hasOwn(deprecatedLabels, key))
-        found.push(`${path}.matchExpressions[${i}].key: ${key} is ${deprecatedLabels[key]}`);
-  for (const [i, { topologyKey, labelSelector }] of (spec.topologySpreadConstraints ?? []).entries()) {
-    const path = `${at}.topologySpreadConstraints[${i}]`;
-    if (Object.hasOwn(deprecatedLabels, topologyKey))
-      found.push(`${path}.topologyKey: ${topologyKey} is ${deprecatedLabels[topologyKey]}`);
-    if (labelSelector === undefined) found.push(noPod(path));
-  }
-  return found;
 }
 
 const noPod = (path: string): string => `${path}.labelSelector: a null labelSelector results in matching no pod`;
@@ -158,9 +155,11 @@ function affinityWarnings(at: string, { affinity }: PodSpec): string[] {
 
 function volumeWarnings(at: string, { volumes = [] }: PodSpec): string[] {
   return volumes.flatMap((volume, i) => [
-    ...Object.keys(volume)
-      .filter((type) => Object.hasOwn(deprecatedVolumes, type))
-      .map((type) => `${at}.volumes[${i}].${type}: ${deprecatedVolumes[type]}`),
+    ...volumeTypeWarnings(`${at}.volumes[${i}]`, Object.keys(volume)),
+    ...claimWarnings(
+      `${at}.volumes[${i}].ephemeral.volumeClaimTemplate.spec`,
+      volume.ephemeral?.volumeClaimTemplate?.spec,
+    ),
     ...overlappingPaths(volume),
     ...(volume.projected?.sources?.some((source) => Object.keys(source).length === 0) === true
       ? [`volume "${volume.name}" (Projected) has no sources provided`]
@@ -192,7 +191,15 @@ function overlappingPaths(volume: NonNullable<PodSpec['volumes']>[number]): stri
     if (source.configMap !== undefined) return filesOf(source.configMap, `ConfigMap "${source.configMap.name}"`);
     if (source.secret !== undefined) return filesOf(source.secret, `Secret "${source.secret.name}"`);
     if (source.downwardAPI !== undefined) return filesOf(source.downwardAPI, 'DownwardAPI');
-    const token = source.serviceAccountToken;
+    const { clusterTrustBundle: bundle, podCertificate: certificate, serviceAccountToken: token } = source;
+    if (bundle !== undefined)
+      return filesOf({ items: [bundle] }, `ClusterTrustBundle "${bundle.name ?? bundle.signerName}"`);
+    if (certificate !== undefined)
+      return [
+        { path: certificate.certificateChainPath ?? '', source: 'PodCertificate chain' },
+        { path: certificate.keyPath ?? '', source: 'PodCertificate key' },
+        { path: certificate.credentialBundlePath ?? '', source: 'PodCertificate credential bundle' },
+      ];
     return token === undefined ? [] : filesOf({ items: [token] }, 'ServiceAccountToken');
   });
   return warn('Projected', files);
@@ -255,25 +262,10 @@ function containerWarnings({ path, container }: Place): string[] {
     return [`${path}.env[${i}]: hides previous definition of "${name}", which may be dropped when using apply`];
   });
   return [
-    ...fractionalBytes(`${path}.resources.limits`, resources?.limits),
-    ...fractionalBytes(`${path}.resources.requests`, resources?.requests),
+    ...fractionalBytes(`${path}.resources.limits`, resources?.limits, byteResources),
+    ...fractionalBytes(`${path}.resources.requests`, resources?.requests, byteResources),
     ...hidden,
   ];
-}
-
-export function fractionalBytes(path: string, amounts: Readonly<Record<string, string>> | undefined): string[] {
-  return ['memory', 'ephemeral-storage', 'storage'].flatMap((name) => {
-    const amount = amounts?.[name];
-    return amount === undefined || !isFractional(amount)
-      ? []
-      : [`${path}[${name}]: fractional byte value "${amount}" is invalid, must be an integer`];
-  });
-}
-
-const NANOS_PER_UNIT = 1_000_000_000n;
-
-function isFractional(amount: string): boolean {
-  return (tryParseQuantity(amount)?.nanos ?? 0n) % NANOS_PER_UNIT !== 0n;
 }
 
 function portWarnings(containers: readonly Place[]): string[] {
@@ -293,6 +285,11 @@ function portWarnings(containers: readonly Place[]): string[] {
     const problem = hostPort === 0 || other.hostPort === 0 ? 'overlapping' : 'dangerously ambiguous';
     return `${at}: ${problem} port definition with ${other.at}`;
   });
+  for (const { at, name = '', containerPort, protocol = 'TCP', hostIP, hostPort } of all)
+    if (hostIP !== '' && hostPort === 0)
+      found.push(
+        `${at}: hostIP set without hostPort: {Name:${name} HostPort:0 ContainerPort:${containerPort} Protocol:${protocol} HostIP:${hostIP}}`,
+      );
   const byName = Map.groupBy(all, ({ name }) => name);
   for (const { at, name = '' } of all) {
     const other = byName.get(name)?.[0];

@@ -8,9 +8,10 @@ import {
   podQosClass,
   pushAll,
   semanticDeepEqual,
+  setPodLevelDefaults,
   setPodSpecDefaults,
-  type NodeSelectorTerm,
   type FieldError,
+  type NodeSelectorTerm,
   type Pod,
   type PodSpec,
   type UnstructuredObject,
@@ -26,6 +27,7 @@ import type { Strategy, StrategyContext } from '../../strategy.ts';
 import { statusLists, syncPodIPs, validatePodStatusUpdate } from './pod-status.ts';
 import { podWarnings } from './pod-warnings.ts';
 import { ephemeralContainersStrategy, resizeStrategy } from './pod-subresources.ts';
+import { ipWarnings, nameWarnings, warningsOfEach } from '../warnings.ts';
 
 const asPod = (object: UnstructuredObject): Pod => object;
 const emptySpec: PodSpec = { containers: [] };
@@ -46,6 +48,7 @@ function prepareForCreate(object: UnstructuredObject, { now }: StrategyContext):
   const spec = specOf(object);
   mergeLabelKeys(pod);
   copyAppArmorAnnotations(spec, pod.metadata.annotations);
+  setPodLevelDefaults(spec);
   pod.status = { phase: 'Pending', qosClass: podQosClass(spec) };
   if ((spec.schedulingGates ?? []).length > 0)
     pod.status.conditions = [
@@ -205,6 +208,11 @@ function prepareForStatusUpdate(object: UnstructuredObject, old: UnstructuredObj
   if (before.metadata.ownerReferences === undefined) delete pod.metadata.ownerReferences;
   else pod.metadata.ownerReferences = before.metadata.ownerReferences;
   if (before.status?.qosClass !== undefined) (pod.status ??= {}).qosClass ||= before.status.qosClass;
+  // Without these, the pod's claims would never be released.
+  const { resourceClaimStatuses, extendedResourceClaimStatus } = before.status ?? {};
+  if (resourceClaimStatuses !== undefined) (pod.status ??= {}).resourceClaimStatuses ??= resourceClaimStatuses;
+  if (extendedResourceClaimStatus !== undefined)
+    (pod.status ??= {}).extendedResourceClaimStatus ??= extendedResourceClaimStatus;
   // A client that does not know observedGeneration must not clear it.
   keepObservedGeneration(pod.status, before.status);
   const oldConditions = Map.groupBy(before.status?.conditions?.toReversed() ?? [], ({ type }) => type);
@@ -233,7 +241,9 @@ export const podStrategy: Strategy = {
   prepareForCreate,
   validate: (object) => validateNewPod(asPod(object)),
   prepareForUpdate(object, old) {
-    const status = asPod(old).status;
+    const { spec, status } = asPod(old);
+    // A client that does not know pod-level resources drops them.
+    if (spec?.resources !== undefined) specOf(object).resources ??= spec.resources;
     if (status === undefined) delete asPod(object).status;
     else asPod(object).status = status;
   },
@@ -241,7 +251,11 @@ export const podStrategy: Strategy = {
   prepareForStatusUpdate,
   validateStatusUpdate: (object, old) => validatePodStatusUpdate(asPod(object), asPod(old)),
   subresources: { ephemeralcontainers: ephemeralContainersStrategy, resize: resizeStrategy },
-  warnings: (object) => podWarnings('', object),
+  warnings: (object, old) => (old === undefined ? [...nameWarnings(object, old), ...podWarnings('', object)] : []),
+  statusWarnings: (object) =>
+    (['podIPs', 'hostIPs'] as const).flatMap((field) =>
+      warningsOfEach(`status.${field}`, asPod(object).status?.[field], (path, { ip }) => ipWarnings(`${path}.ip`, ip)),
+    ),
   gracePeriodSeconds(object, requested) {
     const { spec, status } = asPod(object);
     if ((spec?.nodeName ?? '') === '' || status?.phase === 'Failed' || status?.phase === 'Succeeded') return 0;

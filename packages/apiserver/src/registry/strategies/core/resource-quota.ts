@@ -1,4 +1,12 @@
-import { fieldInvalid, fieldRequired, type FieldError, type UnstructuredObject, type Unvalidated } from '@naru/api';
+import {
+  fieldInvalid,
+  fieldRequired,
+  parseQuantity,
+  type FieldError,
+  type ResourceQuota,
+  type UnstructuredObject,
+  type Unvalidated,
+} from '@naru/api';
 import { immutable, labelName, validateResourceAmount } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { statusOf } from '../spec-of.ts';
@@ -162,7 +170,19 @@ function validateQuota(object: UnstructuredObject): FieldError[] {
   ];
 }
 
-export const resourceQuotaStrategy: Strategy = {
+function requestsAboveLimits({ spec }: ResourceQuota): string[] {
+  const hard = spec?.hard ?? {};
+  return ['cpu', 'memory', 'storage', 'ephemeral-storage'].flatMap((name) => {
+    const hasShortName = (name === 'cpu' || name === 'memory') && hard[`requests.${name}`] === undefined;
+    const [requests, limits] = [hasShortName ? name : `requests.${name}`, `limits.${name}`];
+    const [request, limit] = [hard[requests], hard[limits]];
+    if (request === undefined || limit === undefined || parseQuantity(request).nanos <= parseQuantity(limit).nanos)
+      return [];
+    return `ResourceQuota ${requests} (${request}) should be less than ${limits} (${limit})`;
+  });
+}
+
+export const resourceQuotaStrategy: Strategy<ResourceQuota> = {
   prepareForCreate(object) {
     object['status'] = {};
   },
@@ -177,4 +197,5 @@ export const resourceQuotaStrategy: Strategy = {
     ...validateQuota(object),
     ...immutable('spec.scopes', specOf(object).scopes, specOf(old).scopes),
   ],
+  warnings: (quota, old) => (old === undefined ? requestsAboveLimits(quota) : []),
 };

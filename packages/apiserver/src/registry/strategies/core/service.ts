@@ -11,7 +11,6 @@ import {
   type FieldError,
   type Service,
   type ServicePort,
-  type UnstructuredObject,
 } from '@naru/api';
 import {
   cidr,
@@ -33,6 +32,8 @@ import { setServiceDefaults } from './defaults.ts';
 import { keepFields } from '../keep-fields.ts';
 import { validateIpFamilies, validateIpFamiliesUpdate } from './service-families.ts';
 import { keepAllocatedFields, needsHealthCheckNodePort } from './service-fields.ts';
+import { serviceWarnings } from './service-warnings.ts';
+import { loadBalancerWarnings } from '../warnings.ts';
 
 type ServiceSpec = NonNullable<Service['spec']>;
 
@@ -43,9 +44,9 @@ const protocols = ['SCTP', 'TCP', 'UDP'];
 const serviceTypes = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
 const trafficDistributions = ['PreferClose', 'PreferSameZone', 'PreferSameNode'];
 
-const specOf = (object: UnstructuredObject): ServiceSpec => (object as unknown as Service).spec ?? {};
+const specOf = (object: Service): ServiceSpec => object.spec ?? {};
 
-function validateService(object: UnstructuredObject): FieldError[] {
+function validateService(object: Service): FieldError[] {
   const spec = specOf(object);
   const ports = spec.ports ?? [];
   const errors: FieldError[] = [];
@@ -102,7 +103,7 @@ function validateExposed(spec: ServiceSpec, type: string): FieldError[] {
 }
 
 /** Validates `loadBalancerSourceRanges` or, if that is empty, the legacy annotation. */
-function validateSourceRanges({ metadata }: UnstructuredObject, spec: ServiceSpec): FieldError[] {
+function validateSourceRanges({ metadata }: Service, spec: ServiceSpec): FieldError[] {
   const ranges = spec.loadBalancerSourceRanges ?? [];
   const annotation = metadata.annotations?.[sourceRangesAnnotation];
   if (ranges.length === 0 && annotation === undefined) return [];
@@ -218,7 +219,7 @@ function validateHealthCheckNodePort(spec: ServiceSpec): FieldError[] {
       ];
 }
 
-function validateServiceUpdate(object: UnstructuredObject, oldObject: UnstructuredObject): FieldError[] {
+function validateServiceUpdate(object: Service, oldObject: Service): FieldError[] {
   const spec = specOf(object);
   const old = specOf(oldObject);
   const errors = validateIpFamiliesUpdate(spec, old);
@@ -232,9 +233,9 @@ function validateServiceUpdate(object: UnstructuredObject, oldObject: Unstructur
 }
 
 /** Validates `status.loadBalancer.ingress`, which only LoadBalancer Services may set. */
-function validateStatus(object: UnstructuredObject): FieldError[] {
+function validateStatus(object: Service): FieldError[] {
   const path = 'status.loadBalancer.ingress';
-  const { ingress = [] } = (object as unknown as Service).status?.loadBalancer ?? {};
+  const { ingress = [] } = object.status?.loadBalancer ?? {};
   if (specOf(object).type !== 'LoadBalancer')
     return ingress.length === 0 ? [] : [fieldForbidden(path, "may only be used when `spec.type` is 'LoadBalancer'")];
   return ingress.flatMap(({ ip = '', ipMode, hostname = '' }, i) => {
@@ -259,17 +260,16 @@ function fillFields(spec: ServiceSpec): void {
     delete spec.internalTrafficPolicy;
 }
 
-export const serviceStrategy: Strategy = {
+export const serviceStrategy: Strategy<Service> = {
   applyDefaults: setServiceDefaults,
   prepareForCreate(object) {
-    object['status'] = { loadBalancer: {} };
+    object.status = { loadBalancer: {} };
     fillFields(specOf(object));
   },
   validate: validateService,
   prepareForUpdate(object, old) {
     keepFields(object, old, 'status');
-    if (specOf(object).type !== 'LoadBalancer')
-      object['status'] = { ...(object['status'] as object), loadBalancer: {} };
+    if (specOf(object).type !== 'LoadBalancer') object.status = { ...(object.status as object), loadBalancer: {} };
     keepAllocatedFields(specOf(object), specOf(old));
     fillFields(specOf(object));
   },
@@ -280,4 +280,6 @@ export const serviceStrategy: Strategy = {
     'spec.type': (object) => specOf(object).type ?? '',
   },
   allowCreateOnUpdate: true,
+  warnings: serviceWarnings,
+  statusWarnings: loadBalancerWarnings,
 };

@@ -9,7 +9,6 @@ import {
   semanticDeepEqual,
   type EndpointSlice,
   type FieldError,
-  type UnstructuredObject,
 } from '@naru/api';
 import {
   canonicalIpAddress,
@@ -39,8 +38,8 @@ const HINTS_MAX = 8;
 
 const ADDRESSES_PER_ENDPOINT_MAX = 100;
 
-function validateEndpointSlice(object: UnstructuredObject): FieldError[] {
-  const { addressType, endpoints = [], ports = [] } = object as unknown as EndpointSlice;
+function validateEndpointSlice(object: EndpointSlice): FieldError[] {
+  const { addressType, endpoints = [], ports = [] } = object;
   const errors = oneOf('addressType', addressType, ['FQDN', 'IPv4', 'IPv6']);
   if (endpoints.length > ENDPOINTS_PER_SLICE_MAX)
     errors.push(tooMany('endpoints', endpoints.length, ENDPOINTS_PER_SLICE_MAX));
@@ -106,16 +105,15 @@ function familyErrors(path: string, text: string, family: 4 | 6): FieldError[] {
 }
 
 /** `deprecatedTopology` could be written only through the removed v1beta1 API. */
-function dropTopology(object: UnstructuredObject): void {
-  for (const endpoint of (object as unknown as EndpointSlice).endpoints ?? []) delete endpoint.deprecatedTopology;
+function dropTopology(object: EndpointSlice): void {
+  for (const endpoint of object.endpoints ?? []) delete endpoint.deprecatedTopology;
 }
 
-export const endpointSliceStrategy: Strategy = {
+export const endpointSliceStrategy: Strategy<EndpointSlice> = {
   prepareForCreate: dropTopology,
   prepareForUpdate(object, old) {
     // As upstream, the dropped field still counts as a change.
-    if (!equalJson(object['endpoints'], old['endpoints']))
-      object.metadata.generation = (old.metadata.generation ?? 0) + 1;
+    if (!equalJson(object.endpoints, old.endpoints)) object.metadata.generation = (old.metadata.generation ?? 0) + 1;
     dropTopology(object);
   },
   applyDefaults: setEndpointSliceDefaults,
@@ -126,6 +124,9 @@ export const endpointSliceStrategy: Strategy = {
   validate: validateEndpointSlice,
   validateUpdate: (object, old) => [
     ...validateEndpointSlice(object),
-    ...immutable('addressType', object['addressType'], old['addressType']),
+    ...immutable('addressType', object.addressType, old.addressType),
   ],
+  // Validation already requires the canonical form of an address.
+  warnings: ({ addressType }, old) =>
+    addressType === 'FQDN' && old === undefined ? ['spec.addressType: FQDN endpoints are deprecated'] : [],
 };

@@ -8,6 +8,7 @@ import {
   parseIp,
   pushAll,
   type FieldError,
+  type Ingress,
   type UnstructuredObject,
   type Unvalidated,
 } from '@naru/api';
@@ -27,6 +28,7 @@ import {
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
+import { loadBalancerWarnings } from '../warnings.ts';
 
 type Backend = Unvalidated<'V1IngressBackend'>;
 type Reference = Unvalidated<'V1TypedLocalObjectReference'>;
@@ -114,7 +116,7 @@ function validateReference(path: string, { apiGroup, kind, name }: Reference): F
   ];
 }
 
-export const ingressStrategy: Strategy = {
+export const ingressStrategy: Strategy<Ingress> = {
   emptyStatus: { loadBalancer: {} },
   validate: validateIngress,
   validateStatusUpdate(object) {
@@ -124,6 +126,13 @@ export const ingressStrategy: Strategy = {
       ...(hostname === '' ? [] : validateHost(`${path}.hostname`, hostname, isDns1123Subdomain)),
     ]);
   },
+  warnings: ({ metadata, spec }, old) =>
+    old === undefined &&
+    metadata.annotations?.['kubernetes.io/ingress.class'] !== undefined &&
+    spec?.ingressClassName === undefined
+      ? [`annotation "kubernetes.io/ingress.class" is deprecated, please use 'spec.ingressClassName' instead`]
+      : [],
+  statusWarnings: loadBalancerWarnings,
 };
 
 type IngressClassSpec = Unvalidated<'V1IngressClassSpec'>;

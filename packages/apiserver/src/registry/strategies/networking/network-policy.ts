@@ -5,6 +5,8 @@ import {
   pushAll,
   type FieldError,
   type LabelSelector,
+  type Model,
+  type NetworkPolicy,
   type Unvalidated,
 } from '@naru/api';
 import {
@@ -16,6 +18,7 @@ import {
   validateLabelSelector,
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
+import { cidrWarnings, warningsOfEach } from '../warnings.ts';
 
 type PolicyPort = Unvalidated<'V1NetworkPolicyPort'>;
 type PolicyPeer = Unvalidated<'V1NetworkPolicyPeer'>;
@@ -27,7 +30,13 @@ interface NetworkPolicySpec {
   egress?: { to?: PolicyPeer[]; ports?: PolicyPort[] }[];
 }
 
-export const networkPolicyStrategy: Strategy = {
+const peerWarnings = (path: string, peers: readonly Model<'V1NetworkPolicyPeer'>[] | undefined): string[] =>
+  warningsOfEach(path, peers, (at, { ipBlock }) => [
+    ...cidrWarnings(`${at}.ipBlock.cidr`, ipBlock?.cidr),
+    ...warningsOfEach(`${at}.ipBlock.except`, ipBlock?.except, cidrWarnings),
+  ]);
+
+export const networkPolicyStrategy: Strategy<NetworkPolicy> = {
   applyDefaults(object) {
     const spec = (object['spec'] ??= {}) as NetworkPolicySpec;
     spec.podSelector ??= {};
@@ -49,6 +58,10 @@ export const networkPolicyStrategy: Strategy = {
       pushAll(errors, optionalOneOf(`spec.policyTypes[${i}]`, type, ['Ingress', 'Egress']));
     return errors;
   },
+  warnings: ({ spec }) => [
+    ...warningsOfEach('spec.ingress', spec?.ingress, (path, { from }) => peerWarnings(`${path}.from`, from)),
+    ...warningsOfEach('spec.egress', spec?.egress, (path, { to }) => peerWarnings(`${path}.to`, to)),
+  ],
 };
 
 function validatePolicyRule(

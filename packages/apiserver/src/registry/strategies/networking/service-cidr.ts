@@ -8,7 +8,6 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { cidr, immutable } from '@naru/api/rules';
-import { keepAllButStatusAndManagedFields } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 
 function validateServiceCidr(object: UnstructuredObject): FieldError[] {
@@ -40,7 +39,7 @@ function validateServiceCidr(object: UnstructuredObject): FieldError[] {
 
 export const serviceCidrStrategy: Strategy = {
   emptyStatus: {},
-  prepareForStatusUpdate: keepAllButStatusAndManagedFields,
+  resetFields: { status: ['metadata', 'spec'] },
   validate: validateServiceCidr,
   validateUpdate(object, old) {
     const cidrsOf = ({ spec }: UnstructuredObject): readonly string[] =>

@@ -1,6 +1,6 @@
 import type { FieldError, Model, UnstructuredObject } from '@naru/api';
 import {
-  dnsLabel,
+  requiredDnsLabel,
   duplicates,
   immutable,
   labelsOf,
@@ -8,6 +8,7 @@ import {
   validateTolerations,
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
+import { nodeLabelWarnings } from '../warnings.ts';
 
 type RuntimeClass = UnstructuredObject & Partial<Pick<Model<'V1RuntimeClass'>, 'handler' | 'overhead' | 'scheduling'>>;
 
@@ -18,7 +19,7 @@ function validateRuntimeClass(object: UnstructuredObject): FieldError[] {
     [key, operator, value, effect].join(' '),
   );
   return [
-    ...dnsLabel('handler', handler),
+    ...requiredDnsLabel('handler', handler),
     ...(limits === undefined ? [] : validateResourceRequirements('overhead', { limits })),
     ...labelsOf('scheduling.nodeSelector', scheduling?.nodeSelector),
     ...validateTolerations('scheduling.tolerations', scheduling?.tolerations),
@@ -34,4 +35,8 @@ export const runtimeClassStrategy: Strategy = {
     ...validateRuntimeClass(object),
     ...immutable('handler', object['handler'], old['handler']),
   ],
+  warnings: (object) =>
+    Object.keys((object as RuntimeClass).scheduling?.nodeSelector ?? {}).flatMap((key) =>
+      nodeLabelWarnings('scheduling.nodeSelector:', key),
+    ),
 };

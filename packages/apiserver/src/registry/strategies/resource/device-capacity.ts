@@ -23,7 +23,7 @@ export interface DeviceCapacity {
 }
 
 const exceeds = (a: string, b: string): boolean => parseQuantity(a).compare(parseQuantity(b)) > 0;
-const whole = (text: string): number => parseQuantity(text).value();
+const milli = (text: string): number => parseQuantity(text).milliValue();
 
 export function validateRequestPolicy(path: string, { value = '0', requestPolicy = {} }: DeviceCapacity): FieldError[] {
   const { default: preset, validValues, validRange } = requestPolicy;
@@ -53,7 +53,7 @@ function validateValues(path: string, values: readonly string[], { capacity, pre
   const errors = boundedList(
     path,
     values,
-    { max: VALID_VALUES_MAX, keyOf: (each) => String(whole(each)) },
+    { max: VALID_VALUES_MAX, keyOf: (each) => String(milli(each)) },
     (at, each) =>
       exceeds(each, capacity) ? [fieldInvalid(at, each, `option is larger than capacity value: ${capacity}`)] : [],
   );
@@ -84,7 +84,7 @@ function validateRange(path: string, { min, max, step }: ValidRange, { capacity,
   const second = parseQuantity(min).add(parseQuantity(step)).toString();
   order('step', second, capacity, `one step ${second} is larger than capacity value: ${capacity}`);
   for (const each of [preset, max ?? min])
-    if ((whole(each) - whole(min)) % whole(step) !== 0)
+    if ((milli(each) - milli(min)) % milli(step) !== 0)
       errors.push(
         fieldInvalid(`${path}.step`, each, `value is not a multiple of a given step (${step}) from (${min})`),
       );

@@ -12,6 +12,8 @@ import {
 import {
   dnsSubdomain,
   driverName,
+  labelValue,
+  oneOf,
   duplicates,
   eachOf,
   invalidAll,
@@ -42,7 +44,7 @@ interface ListRules<T> {
   readonly suffix?: string;
 }
 
-export const uniqueNames: ListRules<{ readonly name?: string }> = { keyOf: ({ name }) => name, suffix: '.name' };
+export const uniqueNames: ListRules<{ readonly name?: string }> = { keyOf: ({ name }) => name };
 
 /** Validates a list of at most `max` items. With `keyOf`, the items must be distinct. */
 export function boundedList<T>(
@@ -127,5 +129,13 @@ export function validateBindingConditions(path: string, device: BindingCondition
         ? [fieldInvalid(at, condition, 'bindingFailureConditions must not overlap with bindingConditions')]
         : [],
     ),
+  ];
+}
+
+export function validateTaint(path: string, { key, value, effect }: Unvalidated<'V1DeviceTaint'>): FieldError[] {
+  return [
+    ...labelName(`${path}.key`, key),
+    ...labelValue(`${path}.value`, value),
+    ...oneOf(`${path}.effect`, effect, taintEffects),
   ];
 }

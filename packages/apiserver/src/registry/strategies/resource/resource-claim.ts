@@ -1,7 +1,7 @@
 /** The strategies of ResourceClaim and ResourceClaimTemplate. */
 import { equalJson, fieldInvalid, type FieldError, type UnstructuredObject, type Unvalidated } from '@naru/api';
 import { immutableMessage, validateTemplateMetadata } from '@naru/api/rules';
-import { keepAllButStatusAndManagedFields } from '../reset-fields.ts';
+import { keepAllButStatus } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import { setClaimDefaults, setTolerationDefaults, validateClaimSpec, type ClaimSpec } from './claim-spec.ts';
@@ -20,8 +20,9 @@ export const resourceClaimStrategy: Strategy = {
   },
   validate: (object) => validateClaimSpec(specOf<ClaimSpec>(object), 'spec'),
   validateUpdate: validateSpecUnchanged,
+  resetFields: { status: ['metadata', 'spec'] },
   prepareForStatusUpdate(object, old) {
-    keepAllButStatusAndManagedFields(object, old);
+    keepAllButStatus(object, old, resourceClaimStrategy);
     dropDeallocatedDevices(object, old);
   },
   validateStatusUpdate: validateClaimStatus,

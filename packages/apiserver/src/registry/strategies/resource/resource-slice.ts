@@ -12,11 +12,8 @@ import {
   dnsSubdomain,
   driverName,
   immutable,
-  labelName,
-  labelValue,
   maxBytes,
   maxItems,
-  oneOf,
   requiredDnsLabel,
   validateNodeSelector,
 } from '@naru/api/rules';
@@ -26,11 +23,11 @@ import { validateRequestPolicy, type DeviceCapacity } from './device-capacity.ts
 import {
   boundedList,
   ITEMS_MAX,
-  taintEffects,
   uniqueNames,
   validateAttributeName,
   validateBindingConditions,
   validatePoolName,
+  validateTaint,
   type BindingConditions,
 } from './device-rules.ts';
 
@@ -143,11 +140,7 @@ function validateDevice(path: string, device: Device, { perDeviceNodeSelection }
   const errors = [
     ...dnsLabel(`${path}.name`, device.name ?? ''),
     ...validateProperties(path, device),
-    ...boundedList(`${path}.taints`, device.taints, { max: TAINTS_MAX }, (at, { key, value, effect }) => [
-      ...labelName(`${at}.key`, key),
-      ...labelValue(`${at}.value`, value),
-      ...oneOf(`${at}.effect`, effect, taintEffects),
-    ]),
+    ...boundedList(`${path}.taints`, device.taints, { max: TAINTS_MAX }, validateTaint),
     ...boundedList(`${path}.consumesCounters`, device.consumesCounters, consumed, (at, { counterSet, counters }) => [
       ...requiredDnsLabel(`${at}.counterSet`, counterSet),
       ...validateCounters(`${at}.counters`, counters),
@@ -210,5 +203,12 @@ export const resourceSliceStrategy: Strategy = {
   selectableFields: {
     'spec.driver': (object) => sliceOf(object).driver ?? '',
     'spec.nodeName': (object) => sliceOf(object).nodeName ?? '',
+    'spec.pool.name': (object) => sliceOf(object).pool?.name ?? '',
+  },
+  warnings(object) {
+    const { driver = '' } = sliceOf(object);
+    return driver === driver.toLowerCase()
+      ? []
+      : [`spec.driver: driver names should be lowercase; "${driver}" contains uppercase characters`];
   },
 };

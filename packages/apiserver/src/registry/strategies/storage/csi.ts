@@ -3,6 +3,8 @@ import {
   fieldInvalid,
   fieldRequired,
   semanticDeepEqual,
+  type CSIDriver,
+  type CSIStorageCapacity,
   type FieldError,
   type LabelSelector,
   type UnstructuredObject,
@@ -26,12 +28,13 @@ import {
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import { validateInlineVolumeSpec } from '../core/persistent-volume.ts';
+import { nodeExpressionWarnings, nodeLabelWarnings } from '../warnings.ts';
 
 type AttachmentSpec = Unvalidated<'V1VolumeAttachmentSpec'>;
 
 function validateAttachment(object: UnstructuredObject): FieldError[] {
   const { attacher = '', nodeName = '', source = {} } = (object['spec'] ?? {}) as AttachmentSpec;
-  const errors = required('spec.attacher', attacher);
+  const errors = driverName('spec.attacher', attacher);
   const hasInline = source.inlineVolumeSpec !== undefined;
   const hasName = (source.persistentVolumeName ?? '') !== '';
   if (!hasInline && !hasName)
@@ -42,12 +45,10 @@ function validateAttachment(object: UnstructuredObject): FieldError[] {
       field: 'spec.source',
       detail: 'must specify exactly one of inlineVolumeSpec and persistentVolumeName',
     });
-  // `attacher` is validated twice: once as a required field, and once as a CSI driver name.
   return [
     ...errors,
     ...dnsSubdomain('spec.nodeName', nodeName),
     ...(hasName ? dnsSubdomain('spec.source.persistentVolumeName', source.persistentVolumeName ?? '') : []),
-    ...driverName('spec.attacher', attacher),
     ...(source.inlineVolumeSpec === undefined
       ? []
       : validateInlineVolumeSpec('spec.source.inlineVolumeSpec', source.inlineVolumeSpec)),
@@ -121,10 +122,10 @@ function validateDriver(object: UnstructuredObject): FieldError[] {
   return errors;
 }
 
-export const csiDriverStrategy: Strategy = {
+export const csiDriverStrategy: Strategy<CSIDriver> = {
   allowUnconditionalUpdate: false,
   applyDefaults(object) {
-    const spec = (object['spec'] ??= {}) as DriverSpec;
+    const spec = (object.spec ??= {});
     spec.attachRequired ??= true;
     spec.podInfoOnMount ??= false;
     spec.storageCapacity ??= false;
@@ -132,6 +133,7 @@ export const csiDriverStrategy: Strategy = {
     if ((spec.volumeLifecycleModes ?? []).length === 0) spec.volumeLifecycleModes = ['Persistent'];
     spec.requiresRepublish ??= false;
     spec.seLinuxMount ??= false;
+    spec.preventPodSchedulingIfMissing ??= false;
   },
   validate: validateDriver,
   prepareForUpdate(object, old) {
@@ -145,6 +147,14 @@ export const csiDriverStrategy: Strategy = {
       immutable(`spec.${field}`, specOf<DriverSpec>(object)[field], specOf<DriverSpec>(old)[field]),
     ),
   ],
+  warnings: ({ spec }, old) =>
+    spec.serviceAccountTokenInSecrets === undefined &&
+    spec.tokenRequests !== undefined &&
+    !semanticDeepEqual(spec.tokenRequests, old?.spec.tokenRequests)
+      ? [
+          'spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent possible logging of tokens in volume attributes',
+        ]
+      : [],
 };
 
 type NodeDriver = Unvalidated<'V1CSINodeDriver'>;
@@ -206,12 +216,18 @@ function validateStorageCapacity(object: UnstructuredObject): FieldError[] {
   ];
 }
 
-export const csiStorageCapacityStrategy: Strategy = {
+export const csiStorageCapacityStrategy: Strategy<CSIStorageCapacity> = {
   allowUnconditionalUpdate: false,
   validate: validateStorageCapacity,
   validateUpdate: (object, old) => [
     ...validateStorageCapacity(object),
     ...immutable('nodeTopology', object['nodeTopology'], old['nodeTopology']),
     ...immutable('storageClassName', object['storageClassName'], old['storageClassName']),
+  ],
+  warnings: ({ nodeTopology }) => [
+    ...nodeExpressionWarnings('nodeTopology', nodeTopology),
+    ...Object.keys(nodeTopology?.matchLabels ?? {}).flatMap((key) =>
+      nodeLabelWarnings(`nodeTopology.matchLabels.${key}:`, key),
+    ),
   ],
 };

@@ -10,6 +10,7 @@ import {
 } from '@naru/api';
 import { duplicates, eachOf, immutable, labelName, maxBytes, optionalOneOf } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
+import { nodeLabelWarnings, warningsOfEach } from '../warnings.ts';
 
 const PARAMETERS_MAX = 512;
 const PARAMETERS_BYTES_MAX = 256 * 1024;
@@ -53,33 +54,34 @@ function validateTopologies({ allowedTopologies = [] }: StorageClass): FieldErro
   ];
 }
 
-function validateStorageClass(object: UnstructuredObject): FieldError[] {
-  const storageClass = object as unknown as StorageClass;
+function validateStorageClass(storageClass: StorageClass): FieldError[] {
   return [
     ...validateProvisioner('provisioner', storageClass.provisioner),
-    ...validateParameters(object),
+    ...validateParameters(storageClass),
     ...optionalOneOf('reclaimPolicy', storageClass.reclaimPolicy || undefined, ['Delete', 'Retain']),
     ...optionalOneOf('volumeBindingMode', storageClass.volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']),
     ...validateTopologies(storageClass),
   ];
 }
 
-export const storageClassStrategy: Strategy = {
+export const storageClassStrategy: Strategy<StorageClass> = {
   applyDefaults(object) {
-    object['reclaimPolicy'] ??= 'Delete';
-    object['volumeBindingMode'] ??= 'Immediate';
+    object.reclaimPolicy ??= 'Delete';
+    object.volumeBindingMode ??= 'Immediate';
   },
   validate: validateStorageClass,
-  validateUpdate(object, old) {
-    const errors = validateStorageClass(object);
-    if (!semanticDeepEqual(object['parameters'], old['parameters']))
-      errors.push(fieldForbidden('parameters', 'updates to parameters are forbidden.'));
-    if (object['provisioner'] !== old['provisioner'])
-      errors.push(fieldForbidden('provisioner', 'updates to provisioner are forbidden.'));
-    if (object['reclaimPolicy'] !== old['reclaimPolicy'])
-      errors.push(fieldForbidden('reclaimPolicy', 'updates to reclaimPolicy are forbidden.'));
-    return [...errors, ...immutable('volumeBindingMode', object['volumeBindingMode'], old['volumeBindingMode'])];
-  },
+  validateUpdate: (object, old) => [
+    ...validateStorageClass(object),
+    ...(['parameters', 'provisioner', 'reclaimPolicy', 'volumeBindingMode'] as const).flatMap((field) =>
+      immutable(field, object[field], old[field]),
+    ),
+  ],
+  warnings: ({ allowedTopologies }) =>
+    warningsOfEach('allowedTopologies', allowedTopologies, (path, { matchLabelExpressions }) =>
+      warningsOfEach(`${path}.matchLabelExpressions`, matchLabelExpressions, (at, { key }) =>
+        nodeLabelWarnings(`${at}.key:`, key),
+      ),
+    ),
 };
 
 export const volumeAttributesClassStrategy: Strategy = {
