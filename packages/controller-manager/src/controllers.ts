@@ -42,6 +42,9 @@ import { ServiceLbController } from './service-lb/service-lb-controller.ts';
 import { TokensController } from './serviceaccount/tokens-controller.ts';
 import { ServiceAccountController } from './serviceaccount/service-account-controller.ts';
 import { VacProtectionController } from './storage-protection/vac-protection-controller.ts';
+import { PodCertificateRequestCleaner } from './certificates/pod-certificate-request-cleaner.ts';
+import { TrustBundlePublisher } from './certificates/trust-bundle-publisher.ts';
+import { StorageVersionMigrator } from './storage-version-migration/storage-version-migrator.ts';
 
 type MakeControlLoop = (context: ControllerContext) => ControlLoop | undefined;
 
@@ -101,6 +104,10 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
     context.options.signing === undefined ? undefined : new CsrSigningController(context, context.options.signing),
   'certificatesigningrequest-approving-controller': (context) => new CsrApprovingController(context),
   'certificatesigningrequest-cleaner-controller': (context) => new CsrCleanerController(context),
+  'podcertificaterequest-cleaner-controller': (context) => new PodCertificateRequestCleaner(context),
+  'kube-apiserver-serving-clustertrustbundle-publisher-controller': (context) =>
+    context.options.rootCa === undefined ? undefined : new TrustBundlePublisher(context, context.options.rootCa),
+  'storage-version-migrator-controller': (context) => new StorageVersionMigrator(context),
   'bootstrap-signer-controller': (context) => new BootstrapSignerController(context),
   'token-cleaner-controller': (context) => new TokenCleanerController(context),
   'clusterrole-aggregation-controller': (context) => new ClusterRoleAggregationController(context),
@@ -111,9 +118,7 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
 /** Upstream controllers that are not implemented. `--controllers` accepts their names and ignores them. */
 const absent: ReadonlySet<string> = new Set(
   `node-route-controller cloud-node-lifecycle-controller storageversion-garbage-collector-controller
-  storage-version-migrator-controller
-  legacy-serviceaccount-token-cleaner-controller validatingadmissionpolicy-status-controller
-  selinux-warning-controller kube-apiserver-serving-clustertrustbundle-publisher-controller podcertificaterequest-cleaner-controller`.split(
+  legacy-serviceaccount-token-cleaner-controller validatingadmissionpolicy-status-controller selinux-warning-controller`.split(
     /\s+/u,
   ),
 );

@@ -30,6 +30,8 @@ export interface Case {
   readonly replicas?: number;
   /** The values of an object or external metric. Several values are summed. */
   readonly values?: readonly string[];
+  /** The autoscaler's status says that it has scaled the target to zero. */
+  readonly wasScaledToZero?: true;
   readonly spec: Spec;
 }
 
@@ -69,6 +71,11 @@ const policy = (type: string, amount: number): Spec => ({ type, value: amount, p
 const behavior = (rules: Spec, cpu: number, count: number): Case => ({
   pods: all(cpu, count),
   spec: { ...metrics(utilization(50)), behavior: rules },
+});
+
+/** A target that may be scaled to zero by an external metric with this value. */
+const queue = (name: string, length: string, more: Partial<Case>, minReplicas = 0): Record<string, Case> => ({
+  [name]: { pods: [], values: [length], spec: { ...metrics(external(name, averageValue('5'))), minReplicas }, ...more },
 });
 
 /** Pods request a core and 1Gi for `app`, and half a core for `side`. */
@@ -235,4 +242,9 @@ export const cases: Readonly<Record<string, Case>> = {
   'intolerant-down': behavior({ scaleDown: { stabilizationWindowSeconds: 0, tolerance: '0' } }, 450, 10),
   'later-up': behavior({ scaleUp: { stabilizationWindowSeconds: 3600 } }, 900, 2),
   'later-down': behavior({ scaleDown: { stabilizationWindowSeconds: 3600 } }, 0, 3),
+  ...queue('to-zero', '0', { pods: all(0, 2) }),
+  ...queue('from-zero', '12', { wasScaledToZero: true }),
+  ...queue('stays-zero', '0', { wasScaledToZero: true }),
+  ...queue('paused-at-zero', '12', {}),
+  ...queue('minimum-raised', '0', { wasScaledToZero: true }, 2),
 };

@@ -9,7 +9,7 @@ import { formatTime } from '@naru/api';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { componentMain } from '@naru/testkit';
 import { endProgram, startProgram } from '../../../bench/program.ts';
-import { ensureKubernetes } from '../../../scripts/programs.ts';
+import { ORACLE_VERSION, oracleProgram } from '../oracle.ts';
 import type { Comparison, Side } from '../comparison.ts';
 import { ApiserverUnderTest } from '../differential/apiserver-under-test.ts';
 import { contains, MERGE } from '../differential/crd-fixture.ts';
@@ -25,10 +25,8 @@ const flags = [
   '--horizontal-pod-autoscaler-sync-period=2s',
   '--horizontal-pod-autoscaler-downscale-stabilization=1s',
 ];
-const upstreamFlags = [...flags, '--secure-port=0', '--feature-gates=HPAConfigurableTolerance=true'];
+const upstreamFlags = [...flags, '--secure-port=0', '--feature-gates=HPAScaleToZero=true'];
 const groups = ['metrics.k8s.io/v1beta1', 'custom.metrics.k8s.io/v1beta2', 'external.metrics.k8s.io/v1beta1'] as const;
-/** Kubernetes 1.34 calls an object metric with an average value external. Newer releases do not. */
-const asNow = (text: string): string => text.replace('external metric object-each(nil)', 'Service metric object-each');
 const hpas = '/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers';
 const deployments = '/apis/apps/v1/namespaces/default/deployments';
 
@@ -174,7 +172,7 @@ async function registerMetrics(server: ApiserverUnderTest, port: number): Promis
 
 async function create(
   server: ApiserverUnderTest,
-  { name, pods, replicas = pods.length, spec }: NamedCase,
+  { name, pods, replicas = pods.length, spec, wasScaledToZero }: NamedCase,
 ): Promise<void> {
   const labels = { app: name };
   const template = { metadata: { labels }, spec: { containers: [{ name: 'app', image: 'i' }] } };
@@ -193,6 +191,9 @@ async function create(
     metadata: { name },
     spec: { scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name }, ...spec },
   });
+  if (wasScaledToZero === undefined) return;
+  const condition = { type: 'ScaledToZero', status: 'True', reason: 'ScaledToZero', message: 'before' };
+  await write(server, 'PATCH', `${hpas}/${name}/status`, { status: { desiredReplicas: 0, conditions: [condition] } });
 }
 
 async function startController(side: Side, server: ApiserverUnderTest): Promise<AsyncDisposable> {
@@ -209,7 +210,7 @@ async function startController(side: Side, server: ApiserverUnderTest): Promise<
   const command: readonly [string, ...string[]] =
     side === 'ours'
       ? [process.execPath, componentMain('controller-manager'), '--healthz-bind-address=127.0.0.1:0', ...flags]
-      : [join((await ensureKubernetes()) ?? '', 'kube-controller-manager'), ...upstreamFlags];
+      : [oracleProgram('kube-controller-manager'), ...upstreamFlags];
   const controller = startProgram([...command, `--kubeconfig=${path}`]);
   return { [Symbol.asyncDispose]: async () => await endProgram(controller, 'SIGKILL') };
 }
@@ -221,14 +222,15 @@ async function snapshot(server: ApiserverUnderTest, requests: readonly NamedCase
   const events = await list<Event>('/api/v1/namespaces/default/events');
   return requests.map(({ name }) => {
     const { status = {} } = autoscalers.find(({ metadata }) => metadata.name === name) ?? {};
-    const { lastScaleTime, conditions = [], ...rest } = status;
+    // The oracle's version does not report the observed generation yet.
+    const { lastScaleTime, conditions = [], observedGeneration: _generation, ...rest } = status;
     const messages = events
       .filter(({ involvedObject }) => involvedObject.name === name)
-      .map(({ type, reason, message }) => asNow(`${type} ${reason} ${message}`));
+      .map(({ type, reason, message }) => `${type} ${reason} ${message}`);
     return {
       ...rest,
       isScaled: lastScaleTime !== undefined,
-      conditions: conditions.map((each) => asNow(`${each.type} ${each.status} ${each.reason} ${each.message}`)),
+      conditions: conditions.map((each) => `${each.type} ${each.status} ${each.reason} ${each.message}`),
       events: [...new Set(messages)].toSorted(),
     };
   });
@@ -248,7 +250,7 @@ async function observe(side: Side, requests: readonly NamedCase[]): Promise<Obse
     await delay(POLL_MS);
     const previous = observed;
     observed = await snapshot(server, requests);
-    const isEvaluated = observed.every(({ conditions }) => conditions.length > 0);
+    const isEvaluated = observed.every(({ conditions }) => conditions.some((each) => each.startsWith('AbleToScale')));
     unchanged = isEvaluated && isDeepStrictEqual(observed, previous) ? unchanged + 1 : 0;
   }
   return observed;
@@ -256,10 +258,13 @@ async function observe(side: Side, requests: readonly NamedCase[]): Promise<Obse
 
 export const autoscalingComparison: Comparison<NamedCase, Observed> = {
   name: 'autoscaling',
-  setup: upstreamFlags,
+  setup: [ORACLE_VERSION, upstreamFlags],
   requests: Object.entries(cases).map(([name, each]) => ({ name, ...each })),
   observe,
   check(t, exchanges) {
-    for (const { request, ours, upstream } of exchanges) t.same(ours, upstream, request.name);
+    // Upstream divides the metric by zero replicas, and reports the smallest integer as the average.
+    const withoutOverflow = (observed: Observed): unknown =>
+      JSON.parse(JSON.stringify(observed).replace('-9223372036854775808m', '0'));
+    for (const { request, ours, upstream } of exchanges) t.same(ours, withoutOverflow(upstream), request.name);
   },
 };

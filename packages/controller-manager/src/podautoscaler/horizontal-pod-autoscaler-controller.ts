@@ -4,6 +4,7 @@ import {
   findCondition,
   formatTime,
   horizontalPodAutoscalers,
+  isConditionTrue,
   isConflict,
   keyOf,
   namespaceOf,
@@ -121,7 +122,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       try {
         await this.#scales.update(namespace, target, { ...scale, spec: { ...scale.spec, replicas } }, signal);
         isScaled = true;
-        conditions.push(scaled(replicas));
+        conditions.push(scaled(replicas), replicas === 0 ? scaledToZero : notScaledToZero);
         this.#recorder.event(autoscaler, {
           type: 'Normal',
           reason: 'SuccessfulRescale',
@@ -173,13 +174,14 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     if (spec === undefined) return { conditions: [] };
     const { minReplicas = 1, maxReplicas, behavior } = spec;
     const current = scale.spec.replicas ?? 0;
-    if (current === 0 && minReplicas !== 0) {
+    // A target that someone else has scaled to zero is paused.
+    if (current === 0 && !isConditionTrue(autoscaler.status?.conditions, 'ScaledToZero')) {
       const message = 'scaling is disabled since the replica count of the target is zero';
       return { conditions: [inactive('ScalingDisabled', message)] };
     }
     if (current > maxReplicas)
       return { replicas: maxReplicas, reason: 'Current number of replicas above Spec.MaxReplicas', conditions: [] };
-    if (current < minReplicas)
+    if (current > 0 && current < minReplicas)
       return { replicas: minReplicas, reason: 'Current number of replicas below Spec.MinReplicas', conditions: [] };
     const asked = await this.#evaluateMetrics(autoscaler, scale, signal);
     if (asked.proposal === undefined)
@@ -197,8 +199,13 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       },
     );
     return {
-      replicas: decision.replicas,
-      reason: desiredReplicas > current ? `${name} above target` : 'All metrics below target',
+      replicas: current === 0 ? Math.max(decision.replicas, minReplicas) : decision.replicas,
+      reason:
+        desiredReplicas > current
+          ? `${name} above target`
+          : desiredReplicas < current
+            ? 'All metrics below target'
+            : '',
       conditions: [asked.condition, ...decision.conditions],
       metrics: asked.statuses,
       history: { ...history, recommendations: decision.recommendations },
@@ -312,22 +319,36 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     const now = formatTime(this.context.clock.now());
     const { currentMetrics = [], ...others } = status ?? {};
     const metrics = found.metrics ?? currentMetrics;
+    // An autoscaler that an earlier release stored has no generation until it is edited.
+    const { generation } = autoscaler.metadata;
+    const observed = generation === undefined ? {} : { observedGeneration: generation };
     const next: Status = {
       ...others,
+      ...observed,
       currentReplicas: found.currentReplicas ?? status?.currentReplicas ?? 0,
       desiredReplicas: found.desiredReplicas ?? status?.desiredReplicas ?? 0,
       ...(metrics.length === 0 ? {} : { currentMetrics: [...metrics] }),
       ...(found.isScaled === true ? { lastScaleTime: now } : {}),
       conditions: [
         ...found.conditions.reduce<readonly NonNullable<Status['conditions']>[number][]>(
-          (all, condition) => setCondition(all, condition, now),
+          (all, condition) => setCondition(all, { ...condition, ...observed }, now),
           status?.conditions ?? [],
         ),
       ],
     };
     if (equalJson(next, autoscaler.status)) return;
     const options = { namespace: autoscaler.metadata.namespace, subresource: 'status', signal };
-    await unlessGone(this.context.client.update(horizontalPodAutoscalers, { ...autoscaler, status: next }, options));
+    const { client } = this.context;
+    await unlessGone(client.update(horizontalPodAutoscalers, { ...autoscaler, status: next }, options)).catch(
+      async (error: unknown) => {
+        // The next sync cannot tell that this one has scaled, and would take a target at zero for a paused one.
+        if (found.isScaled !== true || !isConflict(error)) throw error;
+        const { name = '', uid } = autoscaler.metadata;
+        await unlessGone(
+          client.patch(horizontalPodAutoscalers, name, 'merge', { metadata: { uid }, status: next }, options),
+        );
+      },
+    );
   }
 }
 
@@ -355,6 +376,18 @@ const scaled = (replicas: number): Condition =>
     'SucceededRescale',
     `the HPA controller was able to update the target scale to ${replicas}`,
   );
+const scaledToZero = condition(
+  'ScaledToZero',
+  'True',
+  'ScaledToZero',
+  'the HPA controller scaled the workload to zero',
+);
+const notScaledToZero = condition(
+  'ScaledToZero',
+  'False',
+  'NotScaledToZero',
+  'the HPA controller did not scale the workload to zero',
+);
 const unable = (reason: string, what: string): Condition =>
   condition('AbleToScale', 'False', reason, `the HPA controller was unable to ${what}`);
 const inactive = (reason: string, message: string): Condition => condition('ScalingActive', 'False', reason, message);

@@ -1,4 +1,11 @@
-import { newMilliQuantity, parseQuantity, type HorizontalPodAutoscaler, type Pod, type Stored } from '@naru/api';
+import {
+  newMilliQuantity,
+  parseQuantity,
+  type HorizontalPodAutoscaler,
+  type Model,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import { messageOf } from '@naru/component';
 import { selectorAsStruct, type MetricsReader } from './metrics-reader.ts';
 import {
@@ -110,7 +117,8 @@ export async function replicasForMetric(
     return await attempt('FailedGetObjectMetric', { what: `object metric value${each}` }, async () => {
       const value = await reader.object(metric, target.namespace, describedObject, signal);
       const { replicas, current } = ofValue(value, asked, target, options);
-      const name = `${describedObject.kind} metric ${metric.name}`;
+      // Upstream's messages call an object metric with an average value external.
+      const name = each === '' ? `${describedObject.kind} metric ${metric.name}` : externalName(metric);
       return { replicas, name, status: { type: 'Object', object: { describedObject, metric, current } } };
     });
   }
@@ -122,7 +130,7 @@ export async function replicasForMetric(
     return await attempt('FailedGetExternalMetric', { what }, async () => {
       const value = await reader.external(metric, target.namespace, signal);
       const { replicas, current } = ofValue(value, asked, target, options);
-      const name = `external metric ${metric.name}(${selectorAsStruct(metric.selector)})`;
+      const name = externalName(metric);
       return { replicas, name, status: { type: 'External', external: { metric, current } } };
     });
   }
@@ -181,3 +189,6 @@ function ofValue(
   const { replicas } = replicasForTotal(input, { value, target: milli(total) }, options);
   return { replicas, current: { value: quantity(value) } };
 }
+
+const externalName = ({ name, selector }: Model<'V2MetricIdentifier'>): string =>
+  `external metric ${name}(${selectorAsStruct(selector)})`;

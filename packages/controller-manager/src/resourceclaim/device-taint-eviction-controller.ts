@@ -1,20 +1,29 @@
 import {
+  deviceTaintRules,
+  findCondition,
+  formatTime,
   keyOf,
+  namespaceOf,
   pods,
   resourceClaims,
   resourceSlices,
+  ruleSelectsDevice,
+  setCondition,
   splitKey,
+  type DeviceTaintRule,
+  type Model,
   type Pod,
   type ResourceClaim,
   type ResourceSlice,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { evictPod } from '../node-lifecycle/evict-pod.ts';
 import { tolerationSeconds } from '../node-lifecycle/plan/taints.ts';
 import { podConsumersOf } from './plan.ts';
+import { evictionCondition } from './taint-rule-status.ts';
 
 /** Indexes claims by the pools of their devices, and slices by their pool. */
 const BY_POOL = 'device-pool';
@@ -25,15 +34,37 @@ const cause = {
   message: 'Device Taint manager: deleting due to NoExecute taint',
 };
 
+/** The delay with which a rule's status follows its pods, so that many evictions cause one write. */
+const RULE_STATUS_MS = 1000;
+
+type Result = Model<'V1DeviceRequestAllocationResult'>;
+type Rule = Stored<DeviceTaintRule>;
+
+/** When the device's toleration of the taint expires; Infinity if it never does. */
+function evictionTimeMs(taint: Model<'V1DeviceTaint'>, { tolerations }: Result): number {
+  const seconds = tolerationSeconds([taint], tolerations) ?? Infinity;
+  return seconds === 0 ? 0 : (Date.parse(taint.timeAdded ?? '') || 0) + seconds * 1000;
+}
+
 const resultsOf = ({ status }: ResourceClaim) => status?.allocation?.devices?.results ?? [];
+const evicts = (rule: Rule, claim: ResourceClaim, effect = rule.spec.taint.effect): boolean =>
+  resultsOf(claim).some(
+    (result) => ruleSelectsDevice(rule, result) && evictionTimeMs({ ...rule.spec.taint, effect }, result) < Infinity,
+  );
 const poolOf = ({ spec }: ResourceSlice): string => `${spec.driver}/${spec.pool.name}`;
 
-/** Deletes the pods that use a device whose NoExecute taint their claim does not tolerate, or no longer tolerates. */
+/**
+ * Deletes the pods that use a device whose NoExecute taint their claim does not tolerate, or no longer tolerates. The taint comes
+ * from a ResourceSlice or a DeviceTaintRule. A key is that of a claim, or the name of a rule whose status is to be written.
+ */
 export class DeviceTaintEvictionController extends KeyedLoop {
   readonly #pods: Informer<Pod>;
   readonly #claims: Informer<ResourceClaim>;
   readonly #slices: Informer<ResourceSlice>;
+  readonly #rules: Informer<DeviceTaintRule>;
   readonly #recorder: EventRecorder;
+  /** The UIDs of the pods that each rule has evicted in this leadership term, by the rule's UID. */
+  readonly #evicted = new Map<string, Set<string>>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'device-taint-eviction-controller' });
@@ -41,6 +72,7 @@ export class DeviceTaintEvictionController extends KeyedLoop {
     this.#recorder = context.recorder('device-taint-eviction-controller');
     this.#pods = informers.informer(pods);
     this.#slices = informers.informer(resourceSlices, { indexers: { [BY_POOL]: (slice) => [poolOf(slice)] } });
+    this.#rules = informers.informer(deviceTaintRules);
     this.#claims = informers.informer(resourceClaims, {
       indexers: {
         [BY_POOL]: (claim) => [...new Set(resultsOf(claim).map(({ driver, pool }) => `${driver}/${pool}`))],
@@ -50,45 +82,113 @@ export class DeviceTaintEvictionController extends KeyedLoop {
     const enqueue = (claims: readonly ResourceClaim[]): void => {
       for (const claim of claims) this.queue.add(keyOf(claim));
     };
-    const claimChanged = (claim: ResourceClaim): void => enqueue([claim]);
+    const claimChanged = (claim: ResourceClaim, old = claim): void => {
+      enqueue([claim]);
+      this.#reportSoon(old);
+    };
+    const ruleChanged = (rule: Rule, old?: Rule): void => {
+      this.queue.add(rule.metadata.name);
+      if (rule.metadata.generation !== old?.metadata.generation)
+        enqueue(this.#claims.list().filter((claim) => evicts(rule, claim)));
+    };
     const sliceChanged = (slice: ResourceSlice): void => enqueue(this.#claims.byIndex(BY_POOL, poolOf(slice)));
     const podChanged = (pod: Stored<Pod>, old?: Pod): void => {
-      if (pod.spec?.nodeName !== old?.spec?.nodeName) enqueue(this.#claims.byIndex(BY_CONSUMER, pod.metadata.uid));
+      if (
+        pod.spec?.nodeName !== old?.spec?.nodeName ||
+        pod.metadata.deletionTimestamp !== old?.metadata.deletionTimestamp
+      )
+        enqueue(this.#claims.byIndex(BY_CONSUMER, pod.metadata.uid));
     };
-    this.#claims.addHandlers({ added: claimChanged, updated: claimChanged });
+    this.#claims.addHandlers({ added: claimChanged, updated: claimChanged, deleted: claimChanged });
+    this.#rules.addHandlers({
+      added: ruleChanged,
+      updated: ruleChanged,
+      deleted: ({ metadata }) => void this.#evicted.delete(metadata.uid),
+    });
     this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged });
     this.#pods.addHandlers({ added: podChanged, updated: podChanged });
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void> {
     const { namespace, name } = splitKey(key);
+    if (namespace === '') return await this.#report(name, signal);
     const claim = this.#claims.get(namespace, name);
     if (claim === undefined) return;
-    const leftMs = this.#evictionTimeMs(claim) - this.context.clock.now();
+    this.#reportSoon(claim);
+    const times = resultsOf(claim).flatMap((result) =>
+      this.#taintsOf(result).map((taint) => evictionTimeMs(taint, result)),
+    );
+    const leftMs = Math.min(...times) - this.context.clock.now();
     if (leftMs > 0) return leftMs === Infinity ? undefined : { requeueAfterMs: leftMs };
-    for (const consumer of podConsumersOf(claim)) {
-      const pod = this.#pods.get(namespace, consumer.name);
-      if (pod?.metadata.uid !== consumer.uid || pod.spec?.nodeName === undefined) continue;
-      if (pod.metadata.deletionTimestamp !== undefined) continue;
+    for (const pod of this.#podsOf(claim)) {
       const message = 'Marking for deletion';
       this.#recorder.event(pod, { type: 'Normal', reason: 'DeviceTaintManagerEviction', message });
+      for (const { metadata } of this.#rules.list().filter((rule) => evicts(rule, claim)))
+        this.#evicted.set(metadata.uid, (this.#evicted.get(metadata.uid) ?? new Set<string>()).add(pod.metadata.uid));
       await evictPod(this.context, pod, cause, signal);
     }
   }
 
-  /** When the first toleration of the claim expires; Infinity if none does. */
-  #evictionTimeMs(claim: ResourceClaim): number {
-    const times = resultsOf(claim).flatMap(({ driver, pool, device, tolerations }) => {
-      const specs = this.#slices.byIndex(BY_POOL, `${driver}/${pool}`).map(({ spec }) => spec);
-      const generation = specs.reduce((latest, spec) => Math.max(latest, spec.pool.generation), 0);
-      return specs
-        .filter((spec) => spec.pool.generation === generation)
-        .flatMap(({ devices }) => devices?.find(({ name }) => name === device)?.taints ?? [])
-        .map((taint) => {
-          const seconds = tolerationSeconds([taint], tolerations) ?? Infinity;
-          return seconds === 0 ? 0 : (Date.parse(taint.timeAdded ?? '') || 0) + seconds * 1000;
-        });
+  /** The claim's pods that are scheduled and not yet deleted. */
+  #podsOf(claim: ResourceClaim): readonly Stored<Pod>[] {
+    return podConsumersOf(claim).flatMap(({ name, uid }) => {
+      const pod = this.#pods.get(namespaceOf(claim), name);
+      const isThere = pod?.metadata.uid === uid && pod.metadata.deletionTimestamp === undefined;
+      return isThere && pod.spec?.nodeName !== undefined ? pod : [];
     });
-    return Math.min(...times);
+  }
+
+  /** The devices of the pool's latest generation. */
+  #devicesOf(pool: string): readonly Model<'V1Device'>[] {
+    const specs = this.#slices.byIndex(BY_POOL, pool).map(({ spec }) => spec);
+    const generation = specs.reduce((latest, spec) => Math.max(latest, spec.pool.generation), 0);
+    return specs.filter((spec) => spec.pool.generation === generation).flatMap(({ devices = [] }) => devices);
+  }
+
+  #taintsOf(result: Result): readonly Model<'V1DeviceTaint'>[] {
+    const device = this.#devicesOf(`${result.driver}/${result.pool}`).find(({ name }) => name === result.device);
+    const rules = this.#rules.list().filter((rule) => ruleSelectsDevice(rule, result));
+    return [...(device?.taints ?? []), ...rules.map(({ spec }) => spec.taint)];
+  }
+
+  #reportSoon(claim: ResourceClaim): void {
+    for (const rule of this.#rules.list())
+      if (evicts(rule, claim)) this.queue.addAfter(rule.metadata.name, RULE_STATUS_MS, 'retry');
+  }
+
+  async #report(name: string, signal: AbortSignal): Promise<void> {
+    const { client, clock } = this.context;
+    const rule = this.#rules.get('', name);
+    if (rule === undefined) return;
+    const known = findCondition(rule.status?.conditions, 'EvictionInProgress');
+    // As upstream, a trial with the effect None is reported once.
+    if (
+      rule.spec.taint.effect === 'None' &&
+      known !== undefined &&
+      known.observedGeneration === rule.metadata.generation
+    )
+      return;
+    const claims = this.#claims.list();
+    const pools = new Map(this.#slices.list().map((slice) => [poolOf(slice), slice.spec]));
+    const published = [...pools].flatMap(([id, { driver, pool }]) =>
+      this.#devicesOf(id).map((device) => ({ driver, pool: pool.name, device: device.name })),
+    );
+    const pending = claims.filter((claim) => evicts(rule, claim, 'NoExecute')).flatMap((claim) => this.#podsOf(claim));
+    const condition = evictionCondition(rule, {
+      pending: [...new Set(pending)].map(namespaceOf),
+      evicted: this.#evicted.get(rule.metadata.uid)?.size ?? 0,
+      publishedDevices: published.filter((each) => ruleSelectsDevice(rule, each)).length,
+      allocatedDevices: claims.flatMap(resultsOf).filter((each) => ruleSelectsDevice(rule, each)).length,
+    });
+    const now = formatTime(clock.now());
+    const conditions = setCondition(rule.status?.conditions, { ...condition, lastTransitionTime: now }, now);
+    if (conditions === rule.status?.conditions) return;
+    await unlessGone(
+      client.update(
+        deviceTaintRules,
+        { ...rule, status: { conditions: [...conditions] } },
+        { subresource: 'status', signal },
+      ),
+    );
   }
 }

@@ -1,5 +1,12 @@
 /** Protects PVs and PVCs from deletion while they are in use (pkg/controller/volume/{pvc,pv}protection). */
-import type { KubeObject, PersistentVolume, PersistentVolumeClaim, Pod } from '@naru/api';
+import {
+  claimReferencesOf,
+  isTerminalPhase,
+  type KubeObject,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+} from '@naru/api';
 
 /** Add the finalizer to an object that lacks it, or remove it from a terminating object once that is unused. */
 type FinalizerStep = 'add' | 'remove-if-unused';
@@ -22,15 +29,41 @@ export function withoutFinalizer<T extends KubeObject>(object: T, finalizer: str
 
 /** Whether the pod uses the PVC. Unscheduled pods do not count, because no kubelet starts a pod with a terminating PVC. */
 export function podUsesClaim(pod: Pod, claim: PersistentVolumeClaim): boolean {
-  const { metadata, spec } = pod;
-  if ((spec?.nodeName ?? '') === '') return false;
-  const { name, ownerReferences = [] } = claim.metadata;
-  const isOwn = ownerReferences.some(({ uid, controller }) => controller === true && uid === metadata.uid);
-  return (spec?.volumes ?? []).some((volume) =>
-    volume.ephemeral === undefined
-      ? volume.persistentVolumeClaim?.claimName === name
-      : isOwn && !isShutDown(pod) && `${metadata.name}-${volume.name}` === name,
+  if ((pod.spec?.nodeName ?? '') === '') return false;
+  return volumesOf(pod, claim).some(({ ephemeral }) => ephemeral === undefined || !isShutDown(pod));
+}
+
+/** The pod's volumes that refer to the PVC. An ephemeral volume refers only to a PVC that the pod owns. */
+function volumesOf(pod: Pod, { metadata }: PersistentVolumeClaim) {
+  const isOwn = metadata.ownerReferences?.some(
+    ({ uid, controller }) => controller === true && uid === pod.metadata.uid,
   );
+  return claimReferencesOf(pod)
+    .filter(
+      ({ claimName, volume }) => claimName === metadata.name && (volume.ephemeral === undefined || isOwn === true),
+    )
+    .map(({ volume }) => volume);
+}
+
+/** Whether none of the pod's containers runs or will run again. */
+export function hasEnded({ metadata, status = {} }: Pod): boolean {
+  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
+  const containers = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
+  const isStopped = containers.every(({ state }) => (state?.terminated ?? state?.waiting) !== undefined);
+  return isTerminalPhase(status.phase) || (metadata.deletionTimestamp !== undefined && isStopped);
+}
+
+/** The PVC's `Unused` condition. Only a bound PVC has one. A pod uses the PVC from its creation until it ends. */
+export function unusedCondition(claim: PersistentVolumeClaim, pods: readonly Pod[]) {
+  if (claim.status?.phase !== 'Bound' || claim.metadata.deletionTimestamp !== undefined) return undefined;
+  return pods.some((pod) => !hasEnded(pod) && volumesOf(pod, claim).length > 0)
+    ? { type: 'Unused', status: 'False', reason: 'PodUsingPVC', message: 'A pod is currently referencing this PVC' }
+    : {
+        type: 'Unused',
+        status: 'True',
+        reason: 'NoPodsUsingPVC',
+        message: 'No pods are currently referencing this PVC',
+      };
 }
 
 /** Whether the pod was deleted with a zero grace period, either by the kubelet after shutdown or by force. */

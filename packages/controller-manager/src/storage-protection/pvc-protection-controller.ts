@@ -1,8 +1,11 @@
 import {
+  findCondition,
+  formatTime,
   keyOf,
   namespaceOf,
   persistentVolumeClaims,
   pods,
+  setCondition,
   splitKey,
   wellKnownFinalizers,
   type PersistentVolumeClaim,
@@ -12,9 +15,17 @@ import { listAll, unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
-import { isShutDown, planFinalizer, podUsesClaim, withFinalizer, withoutFinalizer } from './plan.ts';
+import {
+  hasEnded,
+  isShutDown,
+  planFinalizer,
+  podUsesClaim,
+  unusedCondition,
+  withFinalizer,
+  withoutFinalizer,
+} from './plan.ts';
 
-/** Adds the protection finalizer to PVCs, and removes it from a terminating PVC once no pod uses it. */
+/** Tracks which PVCs are in use: it maintains their `Unused` condition, and the finalizer that keeps a used PVC from being deleted. */
 export class PvcProtectionController extends KeyedLoop {
   readonly #claims: Informer<PersistentVolumeClaim>;
   readonly #pods: Informer<Pod>;
@@ -24,28 +35,28 @@ export class PvcProtectionController extends KeyedLoop {
     this.#claims = context.informers.informer(persistentVolumeClaims);
     this.#pods = context.informers.informer(pods, { indexers: claimIndex });
     const { queue } = this;
-    const enqueue = (claim: PersistentVolumeClaim): void => {
-      if (planFinalizer(claim, wellKnownFinalizers.pvcProtection) !== undefined) queue.add(keyOf(claim));
-    };
+    const enqueue = (claim: PersistentVolumeClaim): void => queue.add(keyOf(claim));
     this.#claims.addHandlers({ added: enqueue, updated: enqueue });
-    const podGone = (pod: Pod): void => {
+    const podChanged = (pod: Pod): void => {
       for (const key of claimKeysOf(pod)) queue.add(key);
     };
     this.#pods.addHandlers({
+      added: podChanged,
       updated: (pod, old) => {
         // The pod was recreated under the same name, and the watch missed the deletion.
-        if (pod.metadata.uid !== old.metadata.uid) podGone(old);
-        if (isShutDown(pod)) podGone(pod);
+        if (pod.metadata.uid !== old.metadata.uid) podChanged(old);
+        if (isShutDown(pod) || hasEnded(pod) !== hasEnded(old)) podChanged(pod);
       },
-      deleted: podGone,
+      deleted: podChanged,
     });
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
     const { namespace, name } = splitKey(key);
     const claim = this.#claims.get(namespace, name);
-    const step = claim === undefined ? undefined : planFinalizer(claim, wellKnownFinalizers.pvcProtection);
-    if (claim === undefined || step === undefined) return;
+    if (claim === undefined) return;
+    const step = planFinalizer(claim, wellKnownFinalizers.pvcProtection);
+    if (step === undefined) return await this.#reportUse(claim, signal);
     if (step === 'remove-if-unused' && (await this.#isUsed(claim, signal))) return;
     const change = step === 'add' ? withFinalizer : withoutFinalizer;
     await unlessGone(
@@ -53,6 +64,16 @@ export class PvcProtectionController extends KeyedLoop {
         signal,
       }),
     );
+  }
+
+  async #reportUse(claim: PersistentVolumeClaim, signal: AbortSignal): Promise<void> {
+    const { client, clock } = this.context;
+    const condition = unusedCondition(claim, this.#pods.byIndex(BY_CLAIM, keyOf(claim)));
+    if (condition === undefined || findCondition(claim.status?.conditions, 'Unused')?.status === condition.status)
+      return;
+    const conditions = [...setCondition(claim.status?.conditions, condition, formatTime(clock.now()))];
+    const next = { ...claim, status: { ...claim.status, conditions } };
+    await unlessGone(client.update(persistentVolumeClaims, next, { subresource: 'status', signal }));
   }
 
   /** Whether any pod uses the PVC. A negative answer from the cache is confirmed with a live list, as the cache may be stale. */

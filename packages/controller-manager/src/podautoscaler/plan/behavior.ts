@@ -24,7 +24,7 @@ export interface History {
 }
 
 export interface Condition {
-  readonly type: 'AbleToScale' | 'ScalingActive' | 'ScalingLimited';
+  readonly type: 'AbleToScale' | 'ScalingActive' | 'ScalingLimited' | 'ScaledToZero';
   readonly status: 'True' | 'False';
   readonly reason: string;
   readonly message: string;

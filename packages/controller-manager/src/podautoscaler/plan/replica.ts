@@ -91,13 +91,15 @@ export function replicasForUtilization(
   options: CalculatorOptions,
 ): Proposal {
   const { percent, resource, container } = target;
-  const requests = new Map(input.pods.map((pod) => [pod.metadata.name, requestOf(pod, resource, container)]));
+  // Filled later, because missing metrics are reported before missing requests.
+  const requests = new Map<string, number>();
   return replicasFor(
     input,
     {
       resource,
       fallback: (pod) => Math.trunc(((requests.get(pod) ?? 0) * Math.max(100, percent)) / 100),
       ratio: (values) => {
+        for (const pod of input.pods) requests.set(pod.metadata.name, requestOf(pod, resource, container));
         const known = [...values].filter(([pod]) => requests.has(pod));
         const requested = sum(known.map(([pod]) => requests.get(pod) ?? 0));
         if (requested === 0) throw new Error('no metrics returned matched known pods');
@@ -119,6 +121,7 @@ function requestOf(pod: Stored<Pod>, resource: string, container: string | undef
   }
   const all = longRunningContainers(pod.spec);
   const counted = container === undefined ? all : all.filter(({ name }) => name === container);
+  if (counted.length === 0) throw new Error(`container ${container} not found in Pod ${pod.metadata.name}`);
   return sum(
     counted.map(({ name, resources }) => {
       const request = resources?.requests?.[resource];
