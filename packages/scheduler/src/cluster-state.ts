@@ -219,7 +219,14 @@ export function isAssigned(pod: Stored<Pod>): boolean {
 
 /** A comparable summary of the Node fields that affect scheduling. */
 function nodeFingerprint({ metadata, spec, status }: Stored<Node>): string {
-  return JSON.stringify([metadata.labels, spec?.taints, spec?.unschedulable, status?.allocatable, status?.images]);
+  return JSON.stringify([
+    metadata.labels,
+    spec?.taints,
+    spec?.unschedulable,
+    status?.allocatable,
+    status?.images,
+    status?.declaredFeatures,
+  ]);
 }
 
 function placementChanged(pod: Stored<Pod>, old: Stored<Pod>): boolean {

@@ -96,7 +96,7 @@ export const invalidConfigs: Readonly<Record<string, readonly [string, string]>>
   noParallelism: [file('parallelism: 0'), 'parallelism'],
   emptySchedulerName: [file("profiles: [{ schedulerName: '' }]"), 'schedulerName'],
   wildcardEnabled: [plugins("filter: { enabled: [{ name: '*' }] }"), 'does not exist'],
-  volumeShape: [args('VolumeBinding', '{ shape: [{ utilization: 0, score: 1 }] }'), 'shape'],
+  volumeShape: [args('VolumeBinding', '{ shape: [{ utilization: 0, score: 11 }] }'), 'shape'],
   inheritedPercentage: [file('percentageOfNodesToScore: 101'), 'percentageOfNodesToScore'],
   emptyShape: [
     args('NodeResourcesFit', '{ scoringStrategy: { type: RequestedToCapacityRatio, requestedToCapacityRatio: {} } }'),

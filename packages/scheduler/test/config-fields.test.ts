@@ -115,7 +115,7 @@ await t.test('disabling a plugin at any extension point takes effect or causes a
       const isNamed = warnings.some((warning) => warning.includes(`"${name}"`));
       if (!isNamed && JSON.stringify(profiles) === JSON.stringify(defaults)) ignored.push(`${point} ${name}`);
     }
-  t.same(ignored, ['preScore VolumeBinding', 'score VolumeBinding'], 'this score is absent anyway');
+  t.same(ignored, []);
   t.end();
 });
 

@@ -33,6 +33,7 @@ await t.test('without a file everything is upstream’s default', (t) => {
       'PodTopologySpread',
       'InterPodAffinity',
       'DynamicResources',
+      'NodeDeclaredFeatures',
     ],
   );
   t.same(Object.fromEntries(profile?.scorers.map(({ plugin, weight }) => [plugin.name, weight]) ?? []), {
@@ -44,6 +45,7 @@ await t.test('without a file everything is upstream’s default', (t) => {
     NodeResourcesFit: 1,
     NodeResourcesBalancedAllocation: 1,
     ImageLocality: 1,
+    VolumeBinding: 1,
   });
   t.end();
 });
@@ -96,7 +98,7 @@ profiles:
 `);
   const [profile] = config.profiles;
   t.equal(profile?.preempts, false);
-  t.equal(profile?.filters.length, 11);
+  t.equal(profile?.filters.length, 12);
   t.same(
     profile?.scorers.map(({ plugin, weight }) => `${plugin.name}=${weight}`),
     ['ImageLocality=5'],

@@ -49,6 +49,7 @@ await t.test('each plugin registers at least the events that it registers in kub
     PodTopologySpread: [...nodeEvents, 'NodeDelete', ...podEvents],
     InterPodAffinity: [...nodeEvents, ...podEvents],
     DynamicResources: [...nodeEvents, 'ResourceClaimChange', 'ResourceSliceChange', 'DeviceClassChange', 'PodUpdate'],
+    NodeDeclaredFeatures: nodeEvents,
   };
   const { filters = [] } = defaultConfig().profiles[0] ?? {};
   t.same(

@@ -187,6 +187,25 @@ await t.test('volumes restrict a pod to nodes, with upstream’s failure message
       result: 'n2',
     },
     {
+      it: 'fits on both nodes, and gets the one with more room',
+      objects: {
+        claims: [claim('c')],
+        classes: [late],
+        csiDrivers: [driver],
+        capacities: [room('2Gi', 'n1'), room('20Gi', 'n2')],
+      },
+      result: 'n2',
+    },
+    {
+      it: 'needs a driver that no node has, and that asks to be waited for',
+      objects: {
+        claims: [claim('c')],
+        classes: [late],
+        csiDrivers: [{ ...driver, spec: { preventPodSchedulingIfMissing: true } }],
+      },
+      result: '2 p CSI driver is not installed on the node',
+    },
+    {
       it: 'needs more room than there is',
       objects: { claims: [claim('c')], classes: [late], csiDrivers: [driver], capacities: [room('10Mi', 'n1')] },
       result: '2 node(s) did not have enough free storage',

@@ -1,11 +1,13 @@
 import {
   deviceClasses,
+  deviceTaintRules,
   extendedClaimOwner,
   keyOf,
   resourceClaims,
   resourceNamesOfClass,
   resourceSlices,
   type DeviceClass,
+  type DeviceTaintRule,
   type Node,
   type ResourceClaim,
   type ResourceSlice,
@@ -38,6 +40,7 @@ export class DeviceCache implements DeviceSnapshot {
   readonly #claims: Informer<ResourceClaim>;
   readonly #slices: Informer<ResourceSlice>;
   readonly #classes: Informer<DeviceClass>;
+  readonly #taintRules: Informer<DeviceTaintRule>;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #pools = new Map<string, Pool | undefined>();
@@ -62,6 +65,7 @@ export class DeviceCache implements DeviceSnapshot {
     this.#classes = informers.informer(deviceClasses, {
       indexers: { [BY_RESOURCE]: ({ metadata, spec }) => resourceNamesOfClass(metadata.name ?? '', spec) },
     });
+    this.#taintRules = informers.informer(deviceTaintRules);
     this.#slices = informers.informer(resourceSlices, {
       indexers: { [BY_POOL]: (slice) => [poolOf(slice)], [BY_NODE]: ({ spec }) => [spec.nodeName ?? ''] },
     });
@@ -173,6 +177,12 @@ export class DeviceCache implements DeviceSnapshot {
       this.#poolsByNode = new WeakMap();
       queue.moveOnEvent({ kind: 'ResourceSliceChange' });
     };
+    const ruleChanged = (rule: DeviceTaintRule, old?: DeviceTaintRule): void => {
+      if (rule.metadata.generation === old?.metadata.generation) return;
+      this.#pools.clear();
+      this.#poolsByNode = new WeakMap();
+      queue.moveOnEvent({ kind: 'ResourceSliceChange' });
+    };
     const claimChanged = (claim: Claim, old = claim): void => {
       load();
       const key = keyOf(claim);
@@ -184,12 +194,13 @@ export class DeviceCache implements DeviceSnapshot {
     };
     this.#classes.addHandlers({ added: classChanged, updated: classChanged, deleted: classChanged });
     this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged, deleted: sliceChanged });
+    this.#taintRules.addHandlers({ added: ruleChanged, updated: ruleChanged, deleted: ruleChanged });
     this.#claims.addHandlers({ added: claimChanged, updated: claimChanged, deleted: claimChanged });
   }
 
   /** Runs when the first claim or class appears, so that a cluster without any does not pay for loading CEL. */
   async #load(): Promise<void> {
-    const informers = [this.#claims, this.#slices, this.#classes];
+    const informers = [this.#claims, this.#slices, this.#classes, this.#taintRules];
     const [cel] = await Promise.all([import('@naru/cel'), ...informers.map(async (each) => await each.synced())]);
     this.#selectors = new DeviceSelectors(cel);
   }
@@ -200,7 +211,7 @@ export class DeviceCache implements DeviceSnapshot {
   }
 
   #pool(id: string): Pool | undefined {
-    if (!this.#pools.has(id)) this.#pools.set(id, newPool(this.#slices.byIndex(BY_POOL, id)));
+    if (!this.#pools.has(id)) this.#pools.set(id, newPool(this.#slices.byIndex(BY_POOL, id), this.#taintRules.list()));
     return this.#pools.get(id);
   }
 

@@ -94,6 +94,8 @@ export const configSchema = named(
 /** A weight of 0 means 1. */
 const resources = (maximum: number) => array(object({ name: string, weight: integer({ minimum: 0, maximum }) }));
 
+const shape = array(object({ utilization: integer(), score: integer() }));
+
 export const nodeResourcesFitArgs = named(
   'node-resources-fit-args',
   object({
@@ -103,7 +105,7 @@ export const nodeResourcesFitArgs = named(
     scoringStrategy: object({
       type: enumOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']),
       resources: resources(100),
-      requestedToCapacityRatio: object({ shape: array(object({ utilization: integer(), score: integer() })) }),
+      requestedToCapacityRatio: object({ shape }),
     }),
   }),
 );
@@ -130,7 +132,7 @@ export const dynamicResourcesArgs = named(
 
 export const volumeBindingArgs = named(
   'volume-binding-args',
-  object({ ...typeMeta, bindTimeoutSeconds: integer({ minimum: 0 }) }),
+  object({ ...typeMeta, bindTimeoutSeconds: integer({ minimum: 0 }), shape }),
 );
 
 export const defaultPreemptionArgs = named(

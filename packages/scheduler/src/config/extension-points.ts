@@ -16,12 +16,12 @@ const upstreamPlugins: Readonly<Record<Point, readonly string[]>> = {
   preEnqueue: words('SchedulingGates DynamicResources DefaultPreemption'),
   queueSort: ['PrioritySort'],
   preFilter: words(`NodeAffinity NodePorts NodeResourcesFit VolumeRestrictions NodeVolumeLimits VolumeBinding VolumeZone
-    PodTopologySpread InterPodAffinity DynamicResources`),
+    PodTopologySpread InterPodAffinity DynamicResources NodeDeclaredFeatures`),
   filter: [],
   postFilter: words('DynamicResources DefaultPreemption'),
   preScore: words(`TaintToleration NodeAffinity NodeResourcesFit VolumeBinding PodTopologySpread InterPodAffinity
     NodeResourcesBalancedAllocation`),
-  score: ['VolumeBinding'],
+  score: [],
   reserve: words('VolumeBinding DynamicResources'),
   permit: [],
   preBind: words('VolumeBinding DynamicResources'),

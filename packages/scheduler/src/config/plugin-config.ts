@@ -84,9 +84,12 @@ export const readers: Readonly<Record<string, ArgsReader>> = {
     if (parseDuration(filterTimeout) !== 0) warn(`${path}.filterTimeout`, 'the search for devices is limited by steps');
     return { deviceBindingTimeoutMs };
   }),
-  VolumeBinding: reader(volumeBindingArgs, ({ bindTimeoutSeconds = 600 }) => ({
-    volumeBinding: { bindTimeoutSeconds },
-  })),
+  VolumeBinding: reader(volumeBindingArgs, ({ bindTimeoutSeconds = 600, shape = [] }, path) => {
+    if (shape.length === 0) return { volumeBinding: { bindTimeoutSeconds } };
+    const storageShape = shape.map(({ utilization = 0, score = 0 }) => ({ utilization, score }));
+    for (const [at, why] of shapeProblems(storageShape, `${path}.shape`)) throw configError(at, why);
+    return { volumeBinding: { bindTimeoutSeconds }, storageShape };
+  }),
   DefaultPreemption: reader(defaultPreemptionArgs, (args, path) => {
     const { minCandidateNodesPercentage, minCandidateNodesAbsolute } = { ...defaultPreemptionOptions, ...args };
     if (minCandidateNodesPercentage === 0 && minCandidateNodesAbsolute === 0)

@@ -187,7 +187,7 @@ class Search {
       deviceClass,
       share: isShared ? consumed : undefined,
       error: verdict === true ? undefined : verdict,
-      isTainted: findUntoleratedTaint(device.taints, alternative.tolerations) !== undefined,
+      isTainted: findUntoleratedTaint(target.taints, alternative.tolerations) !== undefined,
       values,
     };
   }

@@ -18,7 +18,7 @@ export function lookUp<T>(values: Readonly<Record<string, T>> = {}, name: string
 
 /** Rounds a request up to the next value that the capacity's policy allows. Undefined if there is none. */
 function roundedUp(requested: string | undefined, capacity: Model<'V1DeviceCapacity'>): Quantity | undefined {
-  const { default: byDefault, validRange, validValues } = (capacity.requestPolicy ?? {}) as RequestPolicy;
+  const { default: byDefault, validRange, validValues } = capacity.requestPolicy ?? {};
   const wanted = parseQuantity(requested ?? byDefault ?? capacity.value);
   if (requested === undefined) return wanted;
   if (validValues !== undefined) return validValues.map(parseQuantity).find((each) => each.compare(wanted) >= 0);
@@ -30,9 +30,6 @@ function roundedUp(requested: string | undefined, capacity: Model<'V1DeviceCapac
   const rounded = wanted.add(new Quantity(missing));
   return validRange.max === undefined || rounded.compare(parseQuantity(validRange.max)) <= 0 ? rounded : undefined;
 }
-
-/** client-node's model calls the field `_default`. */
-type RequestPolicy = Model<'V1CapacityRequestPolicy'> & { readonly default?: string };
 
 /**
  * A request's consumption of each of the device's capacities; undefined if the device cannot satisfy it even when idle. A

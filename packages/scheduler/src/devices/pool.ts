@@ -1,5 +1,13 @@
 /** Resource pools: the devices that a driver publishes in one or more ResourceSlices. */
-import { nodeSelectorTermMatches, parseQuantity, type Model, type Node, type ResourceSlice } from '@naru/api';
+import {
+  nodeSelectorTermMatches,
+  parseQuantity,
+  ruleSelectsDevice,
+  type DeviceTaintRule,
+  type Model,
+  type Node,
+  type ResourceSlice,
+} from '@naru/api';
 
 export type Device = Model<'V1Device'>;
 type NodeSelection = Pick<Device, 'nodeName' | 'nodeSelector'>;
@@ -9,6 +17,8 @@ export interface PoolDevice {
   readonly id: string;
   readonly pool: Pool;
   readonly device: Device;
+  /** The device's own taints, and those of DeviceTaintRules. */
+  readonly taints: readonly Model<'V1DeviceTaint'>[];
   /** The nodes that can reach the device. Without a name or a selector, all can. */
   readonly nodes: NodeSelection;
   /** The amounts that the device takes from the pool's counters while it is allocated. */
@@ -55,7 +65,7 @@ const amountsOf = (set: string, counters: Model<'V1CounterSet'>['counters']) =>
 const hasDuplicates = (names: readonly string[]): boolean => new Set(names).size < names.length;
 
 /** Builds a pool from those of its slices that have the latest generation. Undefined without slices. */
-export function newPool(slices: readonly ResourceSlice[]): Pool | undefined {
+export function newPool(slices: readonly ResourceSlice[], rules: readonly DeviceTaintRule[] = []): Pool | undefined {
   const generation = slices.reduce((latest, { spec }) => Math.max(latest, spec.pool.generation), 0);
   const specs = slices
     .filter(({ spec }) => spec.pool.generation >= generation)
@@ -76,14 +86,20 @@ export function newPool(slices: readonly ResourceSlice[]): Pool | undefined {
     reach: specs.flatMap<NodeSelection>((spec) => (spec.perDeviceNodeSelection === true ? (spec.devices ?? []) : spec)),
   };
   for (const spec of specs)
-    for (const device of spec.devices ?? [])
+    for (const device of spec.devices ?? []) {
+      const id = { driver: pool.driver, pool: pool.name, device: device.name };
       devices.push({
-        id: deviceId({ driver: pool.driver, pool: pool.name, device: device.name }),
+        id: deviceId(id),
         pool,
         device,
+        taints: [
+          ...(device.taints ?? []),
+          ...rules.flatMap((rule) => (ruleSelectsDevice(rule, id) ? rule.spec.taint : [])),
+        ],
         nodes: spec.perDeviceNodeSelection === true ? device : spec,
         counters: new Map(device.consumesCounters?.flatMap((each) => amountsOf(each.counterSet, each.counters))),
       });
+    }
   if (specs.length !== first.pool.resourceSliceCount) pool.problem = 'being updated';
   else if (
     hasDuplicates(devices.map(({ id }) => id)) ||

@@ -7,7 +7,12 @@ import { nodeAffinity } from './node-affinity.ts';
 import { nodeName } from './node-name.ts';
 import { nodePorts } from './node-ports.ts';
 import { nodeResourcesBalancedAllocation } from './node-resources-balanced-allocation.ts';
-import { defaultFitOptions, nodeResourcesFit, type NodeResourcesFitOptions } from './node-resources-fit.ts';
+import {
+  defaultFitOptions,
+  nodeResourcesFit,
+  type NodeResourcesFitOptions,
+  type UtilizationShapePoint,
+} from './node-resources-fit.ts';
 import { nodeVolumeLimits } from './node-volume-limits.ts';
 import { nodeUnschedulable } from './node-unschedulable.ts';
 import { podTopologySpread, systemDefaultConstraints, type PodTopologySpreadOptions } from './pod-topology-spread.ts';
@@ -15,10 +20,13 @@ import { taintToleration } from './taint-toleration.ts';
 import { volumeBinding } from './volume-binding.ts';
 import { volumeRestrictions } from './volume-restrictions.ts';
 import { volumeZone } from './volume-zone.ts';
+import { nodeDeclaredFeatures } from './node-declared-features.ts';
 
 export interface PluginOptions {
   readonly preemption?: PreemptionOptions;
   readonly volumeBinding?: { readonly bindTimeoutSeconds: number };
+  /** How VolumeBinding scores the utilization of a node's storage. */
+  readonly storageShape?: readonly UtilizationShapePoint[];
   readonly deviceBindingTimeoutMs?: number;
   readonly addedAffinity?: Parameters<typeof nodeAffinity>[0];
   readonly nodeResourcesFit?: NodeResourcesFitOptions;
@@ -39,7 +47,7 @@ export function defaultPlugins(options: PluginOptions = {}): readonly Plugin[] {
     nodeResourcesFit(options.nodeResourcesFit ?? defaultFitOptions),
     volumeRestrictions,
     nodeVolumeLimits,
-    volumeBinding,
+    volumeBinding(options.storageShape),
     volumeZone,
     podTopologySpread(
       options.podTopologySpread ?? { defaultingType: 'System', defaultConstraints: systemDefaultConstraints },
@@ -48,6 +56,7 @@ export function defaultPlugins(options: PluginOptions = {}): readonly Plugin[] {
     dynamicResources(options.deviceBindingTimeoutMs),
     nodeResourcesBalancedAllocation(options.balancedResources),
     imageLocality,
+    nodeDeclaredFeatures,
   ];
 }
 
@@ -61,4 +70,5 @@ export const defaultScoreWeights: Readonly<Record<string, number>> = {
   NodeResourcesFit: 1,
   NodeResourcesBalancedAllocation: 1,
   ImageLocality: 1,
+  VolumeBinding: 1,
 };

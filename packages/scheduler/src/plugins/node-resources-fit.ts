@@ -93,7 +93,7 @@ function growsEnough(isIgnored: (name: string) => boolean): QueueingHint {
 const SHAPE_SCORE_FACTOR = MAX_NODE_SCORE / 10;
 
 /** Interpolates the shape linearly at `utilization`. The score is constant before the first point and after the last. */
-function scoreOnLine(shape: readonly UtilizationShapePoint[], utilization: number): number {
+export function scoreOnLine(shape: readonly UtilizationShapePoint[], utilization: number): number {
   const next = shape.findIndex((point) => utilization <= point.utilization);
   const point = shape.at(next);
   const before = next > 0 ? shape[next - 1] : undefined;

@@ -44,7 +44,7 @@ const sharesClaim: QueueingHint = ({ namespace, claims }, event) =>
   event.pod.namespace === namespace &&
   !namesOf(claims).isDisjointFrom(namesOf(event.pod.claims));
 
-/** Enforces each CSI driver's volume limit per node, as reported in the CSINode. */
+/** Enforces each CSI driver's volume limit per node, and its presence if it asks for that, as reported in the CSINode. */
 export const nodeVolumeLimits: Plugin<CsiVolumes> = {
   name: 'NodeVolumeLimits',
   events: [
@@ -55,6 +55,7 @@ export const nodeVolumeLimits: Plugin<CsiVolumes> = {
     },
     { kind: 'NodeAdd' },
     { kind: 'CSINodeChange' },
+    { kind: 'CSIDriverChange' },
     { kind: 'VolumeAttachmentDelete' },
     { kind: 'PersistentVolumeClaimChange' },
     { kind: 'PersistentVolumeChange' },
@@ -66,8 +67,15 @@ export const nodeVolumeLimits: Plugin<CsiVolumes> = {
     return ofPod.size === 0 ? { kind: 'skip' } : { kind: 'filter', state: { ofPod, volumes } };
   },
   filter(_pod, { name, pods }, { ofPod, volumes }) {
+    const installed = volumes.csiNode(name)?.spec.drivers ?? [];
+    for (const driver of ofPod.values())
+      if (
+        volumes.csiDriver(driver)?.spec.preventPodSchedulingIfMissing === true &&
+        installed.every((each) => each.name !== driver)
+      )
+        return unschedulable(`${driver} CSI driver is not installed on the node`);
     const limits = new Map(
-      (volumes.csiNode(name)?.spec.drivers ?? []).flatMap((driver) =>
+      installed.flatMap((driver) =>
         driver.allocatable?.count === undefined ? [] : [[driver.name, driver.allocatable.count] as const],
       ),
     );

@@ -16,6 +16,7 @@ import {
 } from '@naru/api';
 import { unresolvable, type Plugin, type QueueingHint, type VolumeSnapshot } from '../framework/plugin.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
+import { scoreOnLine, type UtilizationShapePoint } from './node-resources-fit.ts';
 
 export const VOLUME_BINDING = 'VolumeBinding';
 
@@ -113,26 +114,40 @@ function provisionProblem(
       matchLabelExpressions.every(({ key, values }) => labels[key] !== undefined && values.includes(labels[key])),
   );
   if (terms.length > 0 && !isAllowed) return reasons.noVolume;
-  return hasCapacity(claim, storageClass, node, volumes) ? undefined : reasons.noSpace;
+  const isPublished = volumes.csiDriver(storageClass.provisioner)?.spec.storageCapacity === true;
+  return !isPublished || capacityFor(claim, node, volumes) !== undefined ? undefined : reasons.noSpace;
 }
 
-/** Whether the node has enough storage capacity for the claim. True if the CSI driver does not publish capacity. */
-function hasCapacity(
-  claim: PersistentVolumeClaim,
-  { metadata, provisioner }: Stored<StorageClass>,
-  node: Stored<Node>,
-  volumes: VolumeSnapshot,
-): boolean {
-  if (volumes.csiDriver(provisioner)?.spec.storageCapacity !== true) return true;
+/** A CSIStorageCapacity of the node that is large enough for the claim. */
+function capacityFor(claim: PersistentVolumeClaim, node: Stored<Node>, volumes: VolumeSnapshot) {
   const wanted = requestOf(claim);
   return volumes
-    .capacities(metadata.name)
-    .some(
+    .capacities(storageClassNameOf(claim) ?? '')
+    .find(
       ({ capacity, maximumVolumeSize, nodeTopology }) =>
         storageOf({ storage: maximumVolumeSize ?? capacity ?? '0' }).compare(wanted) >= 0 &&
         nodeTopology !== undefined &&
         labelSelectorFrom(nodeTopology).matches(node.metadata.labels ?? {}),
     );
+}
+
+/** The percentage that the pod would use of each class's storage: of the existing volumes it binds, or else of the free capacity. */
+function utilizations({ bindings, provisions }: PodVolumes, node: Stored<Node>, volumes: VolumeSnapshot): number[] {
+  const uses =
+    bindings.length > 0
+      ? bindings.map(({ claim, volume }) => ({ claim, source: volume, size: storageOf(volume.spec?.capacity) }))
+      : provisions.flatMap((claim) => {
+          const source = capacityFor(claim, node, volumes);
+          return source?.capacity === undefined ? [] : { claim, source, size: storageOf({ storage: source.capacity }) };
+        });
+  return [...Map.groupBy<unknown, (typeof uses)[number]>(uses, ({ claim }) => storageClassNameOf(claim)).values()].map(
+    (ofClass) => {
+      const requested = ofClass.reduce((sum, { claim }) => sum + requestOf(claim).toNumber(), 0);
+      const sizes = new Map(ofClass.map(({ source, size }) => [source, size.toNumber()]));
+      const total = sizes.values().reduce((sum, size) => sum + size, 0);
+      return requested >= total ? 100 : Math.trunc((requested * 100) / total);
+    },
+  );
 }
 
 /** Plans the pod's volume bindings on its chosen node; undefined if there is nothing to bind or no plan is possible. */
@@ -149,8 +164,16 @@ const usesClaim: QueueingHint = ({ namespace, claims }, event) =>
   event.claim.metadata.namespace === namespace &&
   claims.some(({ claimName }) => claimName === event.claim.metadata.name);
 
-/** Requires each of the pod's claims to be bound, or bindable, to a volume that the node can access. */
-export const volumeBinding: Plugin<PodClaims> = {
+/** Prefers the node with the most free storage. */
+const defaultShape = [
+  { utilization: 0, score: 10 },
+  { utilization: 100, score: 0 },
+];
+
+/** Requires each of the pod's claims to be bound, or bindable, to a volume that the node can access, and scores its storage. */
+export const volumeBinding = (
+  shape: readonly UtilizationShapePoint[] = defaultShape,
+): Plugin<PodClaims, PodClaims> => ({
   name: VOLUME_BINDING,
   events: [
     { kind: 'PersistentVolumeClaimChange', hint: usesClaim },
@@ -172,4 +195,14 @@ export const volumeBinding: Plugin<PodClaims> = {
     const found = findPodVolumes(claims, node);
     return 'bindings' in found ? undefined : unresolvable(...found);
   },
-};
+  preScore(pod, _nodes, { volumes }) {
+    const claims = pod.claims.length === 0 ? '' : claimsOf(pod, volumes);
+    return typeof claims === 'string' || claims.toBind.length === 0 ? undefined : claims;
+  },
+  score(_pod, { node }, claims) {
+    const found = node && findPodVolumes(claims, node);
+    if (node === undefined || found === undefined || !('bindings' in found)) return 0;
+    const scores = utilizations(found, node, claims.volumes).map((each) => scoreOnLine(shape, each));
+    return scores.length === 0 ? 0 : Math.round(scores.reduce((sum, each) => sum + each) / scores.length);
+  },
+});
