@@ -107,6 +107,7 @@ function openCsi(
     client,
     podsDir,
     drivers,
+    random,
     signal,
     objects: new ObjectCache({ client, clock, random, logger, onChange: () => undefined }),
     localVolumes: new LocalVolumes(options),

@@ -3,6 +3,7 @@ import { createServer, type IncomingHttpHeaders } from 'node:http';
 import { createServer as createTcpServer, type AddressInfo } from 'node:net';
 import { VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { kubernetesRelease } from '@naru/component';
 import { LifecycleHooks } from '../src/pod/lifecycle-hooks.ts';
 import { HttpProber, type HttpTarget, type ProbeAnswer } from '../src/probe/http-probe.ts';
 import { ScriptedRuntime } from './support/scripted-runtime.ts';
@@ -71,7 +72,7 @@ await t.test(
     const common = {
       host: `127.0.0.1:${port}`,
       connection: 'close',
-      'user-agent': 'kube-lifecycle/1.36',
+      'user-agent': `kube-lifecycle/${kubernetesRelease.major}.${kubernetesRelease.minor}`,
       'x-a': '1, 2',
     };
     t.strictSame(requests, [{ ...common, authorization: 'secret' }, common]);

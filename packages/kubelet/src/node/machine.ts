@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { statfsSync } from 'node:fs';
 import { arch, cpus, freemem, hostname, release, totalmem } from 'node:os';
-import { fileSystemSize, readOrEmpty } from '@naru/node';
+import { fileSystemSize, isInUserNamespace, readOrEmpty } from '@naru/node';
 import type { Observation, Observations } from '../plan/eviction.ts';
 import type { Machine } from '../plan/node-status.ts';
 
@@ -23,6 +23,7 @@ export function readMachine(rootDir: string): Machine {
     machineID,
     systemUUID: readText('/sys/class/dmi/id/product_uuid') || machineID,
     bootID: readText('/proc/sys/kernel/random/boot_id'),
+    isInUserNamespace: isInUserNamespace(),
   };
 }
 

@@ -1,5 +1,6 @@
 import {
   canonicalQuantity,
+  declaredFeatures,
   equalJson,
   splitDualStack,
   wellKnownAnnotations,
@@ -27,6 +28,7 @@ export interface Machine {
   readonly machineID: string;
   readonly systemUUID: string;
   readonly bootID: string;
+  readonly isInUserNamespace?: boolean;
 }
 
 export interface NodeFacts {
@@ -146,6 +148,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
       ? {}
       : { volumesInUse: [...(facts.volumesInUse ?? [])] }),
     ...runtimeFeatures(facts.features ?? { handlers: [] }, old),
+    declaredFeatures: [...declaredFeatures],
     nodeInfo: {
       machineID: machine.machineID,
       systemUUID: machine.systemUUID,
@@ -157,6 +160,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
       kubeProxyVersion: '',
       operatingSystem: 'linux',
       architecture: machine.architecture,
+      runningInUserNamespace: machine.isInUserNamespace ?? false,
     },
   };
 }

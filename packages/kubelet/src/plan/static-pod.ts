@@ -8,6 +8,7 @@ import {
   normalizeZeroValues,
   pods,
   referencedKind,
+  setPodLevelDefaults,
   setPodSpecDefaults,
   validateSchema,
   type Node,
@@ -38,6 +39,7 @@ export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Stor
   if (spec?.containers === undefined) throw new Error('spec.containers: Required value');
   const name = `${metadata.name}-${nodeName}`;
   setPodSpecDefaults(spec, { isPod: true });
+  setPodLevelDefaults(spec);
   spec.nodeName = nodeName;
   const tolerations = spec.tolerations ?? [];
   if (!tolerations.some((each) => equalJson(each, everyNoExecute))) spec.tolerations = [...tolerations, everyNoExecute];

@@ -16,7 +16,7 @@ const ORPHAN_RETRY_MS = 10_000;
 export interface PodStorage {
   /** Resolves with host paths by volume name, or with undefined while a mount is pending; the worker is then woken later. */
   setUpVolumes(pod: Stored<Pod>, sandbox: PodSandbox | undefined): Promise<ReadonlyMap<string, string> | undefined>;
-  /** When a projected token must be renewed. Watches report all other changes to a volume's content. */
+  /** When a projected token or certificate must be renewed. Watches report all other changes to a volume's content. */
   nextTokenRenewal(podUid: string): number | undefined;
   terminationMessage(pod: Stored<Pod>, container: Container, status: ContainerStatus): string | undefined;
   /** Releases the volumes of a pod whose containers will not run again. */

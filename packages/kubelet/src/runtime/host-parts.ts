@@ -108,6 +108,7 @@ export function createHostParts(
     metrics: dependencies.metrics,
     recorder,
     clock,
+    random,
     logger,
     signal,
   });

@@ -5,6 +5,8 @@ import type { ObjectCache } from '../object-cache.ts';
 import type { Payload, ProjectedFile } from './atomic-writer.ts';
 import { paced } from './paced.ts';
 import type { ServiceAccountTokens } from './service-account-token.ts';
+import type { PodCertificates } from './pod-certificates.ts';
+import type { TrustAnchors } from './trust-anchors.ts';
 
 const DEFAULT_MODE = 0o644;
 const SOURCES_PER_TURN = 8;
@@ -12,6 +14,9 @@ const SOURCES_PER_TURN = 8;
 interface ProjectedFilesOptions {
   readonly objects: Pick<ObjectCache, 'configMap' | 'secret'>;
   readonly tokens: Pick<ServiceAccountTokens, 'token'>;
+  /** Only a kubelet has these. */
+  readonly anchors?: Pick<TrustAnchors, 'pemOf'>;
+  readonly certificates?: Pick<PodCertificates, 'credentials'>;
   /** Whether containers run as the users and groups in the pod's security context. */
   readonly isolates: boolean;
 }
@@ -51,36 +56,51 @@ export class ProjectedFiles {
     } else if (volume.downwardAPI !== undefined) {
       const { items = [], defaultMode = DEFAULT_MODE } = volume.downwardAPI;
       addDownward(facts, items, defaultMode, payload);
-    } else if (volume.projected !== undefined) await this.#projected(facts, volume.projected, payload, signal);
+    } else if (volume.projected !== undefined) await this.#projected(facts, volume, payload, signal);
     return payload;
   }
 
   async #projected(
     facts: DownwardFacts,
-    projected: NonNullable<Volume['projected']>,
+    { name: volumeName, projected = {} }: Volume,
     payload: Map<string, ProjectedFile>,
     signal?: AbortSignal,
   ): Promise<void> {
     const { defaultMode = DEFAULT_MODE, sources = [] } = projected;
-    for await (const { configMap, secret, downwardAPI, serviceAccountToken } of paced(sources, SOURCES_PER_TURN)) {
+    const { pod } = facts;
+    const { tokens, anchors, certificates } = this.#options;
+    const addCredential = (path: string | undefined, text: string): void => {
+      if (path !== undefined)
+        payload.set(path, { data: Buffer.from(text), ...this.#credentialOwner(pod, defaultMode) });
+    };
+    for await (const [index, source] of paced([...sources.entries()], SOURCES_PER_TURN)) {
+      const { configMap, secret, downwardAPI, serviceAccountToken, clusterTrustBundle, podCertificate } = source;
       const base = { defaultMode };
       if (configMap !== undefined) {
         const { name = '', items, optional = false } = configMap;
-        await this.#object(facts.pod, { ...base, kind: 'configmap', name, items, optional }, payload, signal);
+        await this.#object(pod, { ...base, kind: 'configmap', name, items, optional }, payload, signal);
       } else if (secret !== undefined) {
         const { name = '', items, optional = false } = secret;
-        await this.#object(facts.pod, { ...base, kind: 'secret', name, items, optional }, payload, signal);
+        await this.#object(pod, { ...base, kind: 'secret', name, items, optional }, payload, signal);
       } else if (downwardAPI !== undefined) addDownward(facts, downwardAPI.items ?? [], defaultMode, payload);
       else if (serviceAccountToken !== undefined) {
         const { audience, expirationSeconds, path } = serviceAccountToken;
-        const token = await this.#options.tokens.token(facts.pod, { audience, expirationSeconds });
-        payload.set(path, { data: Buffer.from(token), ...this.#tokenOwner(facts.pod, defaultMode) });
+        addCredential(path, await tokens.token(pod, { audience, expirationSeconds }));
+      } else if (clusterTrustBundle !== undefined) {
+        if (anchors === undefined) throw new Error('a clusterTrustBundle projection needs a kubelet');
+        addCredential(clusterTrustBundle.path, await anchors.pemOf(pod.metadata.uid, clusterTrustBundle));
+      } else if (podCertificate !== undefined) {
+        if (certificates === undefined) throw new Error('a podCertificate projection needs a kubelet');
+        const { key, chain } = await certificates.credentials(pod, `${volumeName}/${index}`, podCertificate);
+        addCredential(podCertificate.credentialBundlePath, key + chain);
+        addCredential(podCertificate.keyPath, key);
+        addCredential(podCertificate.certificateChainPath, chain);
       }
     }
   }
 
-  /** The mode and owner of a token file. As upstream, it is private to the containers' user if that user is known. */
-  #tokenOwner(pod: Stored<Pod>, defaultMode: number): { readonly mode: number; readonly uid?: number } {
+  /** The mode and owner of a token, key or certificate file. As upstream, it is private to the containers' user if that user is known. */
+  #credentialOwner(pod: Stored<Pod>, defaultMode: number): { readonly mode: number; readonly uid?: number } {
     const uid = this.#options.isolates ? onlyUser(pod) : undefined;
     if (uid !== undefined) return { mode: 0o600, uid };
     return { mode: this.#options.isolates && specOf(pod).securityContext?.fsGroup === undefined ? defaultMode : 0o600 };

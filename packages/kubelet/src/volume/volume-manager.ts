@@ -24,6 +24,8 @@ import { applyFsGroup, fsGroupOf } from './volume-ownership.ts';
 import { ActualState, runStep } from './volume-plugin.ts';
 import { VolumeReconciler } from './volume-reconciler.ts';
 import { noPluginError, unresolvedError, VolumeResolver } from './volume-resolver.ts';
+import { PodCertificates } from './pod-certificates.ts';
+import { TrustAnchors } from './trust-anchors.ts';
 
 /** The volumes whose files the kubelet owns, with upstream's names for their directories. */
 const pluginNames = {
@@ -54,9 +56,10 @@ interface VolumeManagerOptions extends Omit<CsiPluginOptions, 'actual' | 'tokens
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
   /** Default: a hostPath is used as it is. */
   readonly nodePaths?: NodePaths | undefined;
-  /** Called when one of the pod's volumes has been mounted or unmounted in the background. */
+  /** Called when one of the pod's volumes has been mounted or unmounted in the background, or must be updated. */
   readonly onChange: (podUid: string) => void;
   readonly metrics?: KubeletMetrics | undefined;
+  readonly random: () => number;
   readonly signal: AbortSignal;
 }
 
@@ -74,6 +77,8 @@ interface SetUpOptions {
 export class VolumeManager {
   readonly #options: VolumeManagerOptions;
   readonly #tokens: ServiceAccountTokens;
+  readonly #anchors: TrustAnchors;
+  readonly #certificates: PodCertificates;
   readonly #files: ProjectedFiles;
   readonly #reconciler: VolumeReconciler;
   /** By pod uid: the paths from the last complete `setUp`. */
@@ -85,7 +90,9 @@ export class VolumeManager {
     this.#options = options;
     const tokens = new ServiceAccountTokens(options);
     this.#tokens = tokens;
-    this.#files = new ProjectedFiles({ ...options, tokens });
+    this.#anchors = new TrustAnchors(options);
+    this.#certificates = new PodCertificates(options);
+    this.#files = new ProjectedFiles({ ...options, tokens, anchors: this.#anchors, certificates: this.#certificates });
     const actual = new ActualState();
     const plugins = {
       local: new LocalPlugin({ ...options, actual }),
@@ -178,9 +185,10 @@ export class VolumeManager {
     return join(this.#kindDirectory(pod.metadata.uid, 'emptyDir'), name);
   }
 
-  /** When a token in the pod's volumes must be renewed. */
+  /** When a token or certificate in the pod's volumes must be renewed. */
   nextTokenRenewal(podUid: string): number | undefined {
-    return this.#tokens.renewAt(podUid);
+    const times = [this.#tokens.renewAt(podUid), this.#certificates.refreshAt(podUid)].filter((at) => at !== undefined);
+    return times.length === 0 ? undefined : Math.min(...times);
   }
 
   /** For `--cleanup`: unmounts a stopped pod's volumes, and unstages those that no other pod uses. Files on disk are kept. */
@@ -206,6 +214,7 @@ export class VolumeManager {
 
   async #release(podUid: string, options: { readonly unstage: boolean }): Promise<void> {
     this.#tokens.forget(podUid);
+    await Promise.all([this.#anchors.forget(podUid), this.#certificates.forget(podUid)]);
     this.#paths.delete(podUid);
     // Unmount subPaths first, since they keep their volumes busy. CSI volumes are unmounted only by their drivers.
     const { access, podsDir, metrics } = this.#options;

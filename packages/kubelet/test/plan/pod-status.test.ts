@@ -1,4 +1,11 @@
-import { setPodSpecDefaults, type Pod, type PodSpec, type PodStatus, type Stored } from '@naru/api';
+import {
+  setPodLevelDefaults,
+  setPodSpecDefaults,
+  type Pod,
+  type PodSpec,
+  type PodStatus,
+  type Stored,
+} from '@naru/api';
 import t from '@naru/testkit/tap';
 import { statusPatch } from '../../src/plan/pod-status.ts';
 import type { RuntimePod } from '../../src/plan/runtime-pod.ts';
@@ -103,6 +110,7 @@ await t.test('the QoS class follows from the requests and limits of the containe
     newPod({ containers: resources.map((resources, i) => ({ name: `c${i}`, resources })) });
   const qosClass = ({ spec = { containers: [] } }: Pod): unknown => {
     setPodSpecDefaults(spec, { isPod: true });
+    setPodLevelDefaults(spec);
     return status(newPod(spec), { sandboxes: [], containers: [] }).qosClass;
   };
   t.equal(

@@ -7,7 +7,6 @@ import {
   newAlreadyExists,
   newNotFound,
   pods,
-  type JsonObject,
   type KubeObject,
   type Node,
   type Pod,
@@ -314,7 +313,7 @@ export class TestNode implements AsyncDisposable {
         const pod = this.#pods.get(name);
         const { uid } = (patch as Pod).metadata;
         if (pod === undefined || pod.metadata.uid !== uid) throw newNotFound(pods, name);
-        const patched = applyStrategicMergePatch(pod as unknown as JsonObject, patch, 'V1Pod') as unknown as Pod;
+        const patched = applyStrategicMergePatch(pod, patch, 'V1Pod') as unknown as Pod;
         this.update(name, () => patched);
         return this.#pods.get(name) as never;
       },
@@ -382,6 +381,7 @@ export class TestNode implements AsyncDisposable {
     access.call = async (target, name, ...args) => (await clock.track(call(target, name, ...args))) as never;
     signal.addEventListener('abort', () => access[Symbol.dispose]());
     const volumes = new VolumeManager({
+      random: () => 0,
       access,
       rootDir: dir,
       podsDir,

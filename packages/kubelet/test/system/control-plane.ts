@@ -52,11 +52,17 @@ export class ControlPlane implements AsyncDisposable {
   readonly #children: ChildProcess[] = [];
   readonly #kubelets: ChildProcess[] = [];
   #client: RestClient | undefined;
+  #nodeClient: RestClient | undefined;
   #server = '';
 
   get client(): RestClient {
     if (this.#client === undefined) throw new Error('not started');
     return this.#client;
+  }
+
+  /** Has the kubelet's identity. */
+  get nodeClient(): RestClient {
+    return (this.#nodeClient ??= new RestClient({ server: this.#server, bearerToken: 'node-token' }));
   }
 
   async start(): Promise<void> {
@@ -144,6 +150,7 @@ export class ControlPlane implements AsyncDisposable {
     );
     await new Promise((resolve) => cleanup.once('exit', resolve));
     await this.#client?.[Symbol.asyncDispose]();
+    await this.#nodeClient?.[Symbol.asyncDispose]();
     for (const child of this.#children.toReversed()) await stopComponent(child, 'SIGKILL');
     rmSync(this.dir, { recursive: true, force: true });
   }
