@@ -58,7 +58,18 @@ function merged(base: unknown, patch: unknown): unknown {
   return result;
 }
 
-export const withOverlay = (facts: Facts, overlay: Overlay): Facts => merged(facts, overlay) as Facts;
+/** An entry that only amends a field has no effect if the modules lack that field. */
+export function withOverlay(facts: Facts, overlay: Overlay): Facts {
+  const result = { ...(merged(facts, overlay) as Facts) };
+  for (const name of Object.keys(overlay)) {
+    const fields = Object.entries(result[name]?.fields ?? {});
+    const typed = fields.filter(([, field]) => 'type' in field);
+    if (typed.length === fields.length) continue;
+    if (typed.length === 0 && !(name in facts)) delete result[name];
+    else result[name] = { ...result[name], fields: Object.fromEntries(typed) };
+  }
+  return result;
+}
 
 /** By file name, in the order in which they apply. */
 export function readOverlays(): ReadonlyMap<string, Overlay> {

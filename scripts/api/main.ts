@@ -45,7 +45,7 @@ function changesBetween(old: Facts, facts: Facts): string[] {
   ]);
 }
 
-/** The entries of overlays that the modules have caught up with. */
+/** The entries of overlays that have no effect, usually because the modules have caught up. */
 const redundantEntries = (facts: Facts): string[] =>
   [...readOverlays()].flatMap(([file, overlay]) =>
     Object.entries(overlay)
@@ -70,7 +70,7 @@ try {
     report('New, to be decided in support.yaml', undecided);
     report('Gone, to be removed from support.yaml', obsolete);
     report('Changed', changesBetween(old, facts));
-    report('Now derived, to be removed from overlays/', redundantEntries(facts));
+    report('Redundant, to be removed from overlays/', redundantEntries(facts));
   }
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);

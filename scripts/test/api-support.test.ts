@@ -40,3 +40,9 @@ await t.test('the compatibility page lists exactly the missing gates', async (t)
   const listed = rows.flatMap((row) => row.split('|')[2]?.match(/\w+/gu) ?? []);
   t.same(listed.toSorted(), support.gates.missing.toSorted());
 });
+
+await t.test('an overlay that amends a field which the modules lack changes nothing', async (t) => {
+  const fields = { gone: { featureGates: ['Gate'] } };
+  const next = withOverlay(facts, { 'core.v1.PodSpec': { fields }, 'core.v1.Gone': { fields } });
+  t.same([next['core.v1.PodSpec'], next['core.v1.Gone']], [facts['core.v1.PodSpec'], undefined]);
+});
