@@ -67,7 +67,10 @@ await t.test('evictions respect the PodDisruptionBudget', async (t) => {
   });
   t.equal(early.headers.get('retry-after'), '10');
   const counts = { currentHealthy: 3, desiredHealthy: 2, expectedPods: 3, observedGeneration: 1 };
-  await withStatus(`${budgets}/budget`, { ...counts, disruptionsAllowed: 1 });
+  const unconfirmed = Object.fromEntries(Array.from({ length: 2001 }, (_, i) => [`p${i}`, '2026-01-01T00:00:00Z']));
+  await withStatus(`${budgets}/budget`, { ...counts, disruptionsAllowed: 1, disruptedPods: unconfirmed });
+  t.match((await evict('a')).body, { code: 403, details: { causes: [{ reason: 'DisruptionBudget' }] } });
+  await withStatus(`${budgets}/budget`, { ...counts, disruptionsAllowed: 1, disruptedPods: null });
   t.match(await evict('a', { deleteOptions: { dryRun: ['All'] } }), { status: 201 });
   const atOnce = await Promise.all([evict('a'), evict('b'), evict('c')]);
   t.strictSame(

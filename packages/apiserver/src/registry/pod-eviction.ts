@@ -128,13 +128,9 @@ function checkBudget({ metadata, status }: Stored<PodDisruptionBudget>): BudgetS
   if (status === undefined || (status.observedGeneration ?? 0) < generation)
     throw newBudgetRefusal(`The disruption budget ${name} is still being processed by the server.`, RETRY_SECONDS);
   const { disruptionsAllowed = 0, disruptedPods = {} } = status;
-  if (disruptionsAllowed < 0) throw newForbidden(podDisruptionBudgets, name, 'pdb disruptions allowed is negative');
+  if (disruptionsAllowed < 0) throw newBrokenBudget(name, 'pdb disruptions allowed is negative');
   if (Object.keys(disruptedPods).length > DISRUPTED_PODS_MAX)
-    throw newForbidden(
-      podDisruptionBudgets,
-      name,
-      'DisruptedPods map too big - too many evictions not confirmed by PDB controller',
-    );
+    throw newBrokenBudget(name, 'DisruptedPods map too big - too many evictions not confirmed by PDB controller');
   if (disruptionsAllowed === 0)
     throw newBudgetRefusal(`The disruption budget ${name} ${whyExhausted(status)}`, undefined);
   return status;
@@ -149,6 +145,16 @@ function whyExhausted({ conditions, desiredHealthy = 0, currentHealthy = 0 }: Bu
   if (currentHealthy <= desiredHealthy)
     return `needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`;
   return isExplained ? `${refuses} (${reason}): ${message}` : refuses;
+}
+
+/** The cause lets a client tell this error from a lack of permission. */
+function newBrokenBudget(name: string, why: string): StatusError {
+  const { status } = newForbidden(podDisruptionBudgets, name, why);
+  const message = `The disruption budget ${name} does not allow evicting pods currently: ${why}`;
+  return new StatusError({
+    ...status,
+    details: { ...status.details, causes: [{ reason: 'DisruptionBudget', message }] },
+  });
 }
 
 function newBudgetRefusal(message: string, retryAfterSeconds: number | undefined): StatusError {
