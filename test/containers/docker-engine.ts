@@ -161,6 +161,10 @@ export class DockerEngine implements AsyncDisposable {
     }
     await mkdir(join(local, 'etc'), { recursive: true });
     await writeFile(join(local, 'etc', 'npmrc'), `${settings.join('\n')}\n`);
+    // The image uses this machine's mirror, and so needs its setting for the mirror's old indexes.
+    const { stdout: validity } = await run('apt-config', ['dump', 'Acquire::Check-Valid-Until']);
+    await mkdir(join(layer, 'etc', 'apt', 'apt.conf.d'), { recursive: true });
+    await writeFile(join(layer, 'etc', 'apt', 'apt.conf.d', '90mirror'), validity);
     const flags = `--verbose --mode=root --variant=apt --include=libstdc++6 --customize-hook='sync-in ${layer} /'`;
     await runBuild(`exec mmdebstrap ${flags} ${suite} '${archive}' '${await debianMirror()}'`, {
       env: this.env,

@@ -130,6 +130,7 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
   const image = await type(`docker inspect -f '{{.Config.Image}}' ${await nameOf('.naru')}`);
   t.equal(await ensureImage(docker, () => undefined), image.trim(), 'a checkout runs the same image');
   t.notMatch(banner, /\/naru\/cluster|\/opt\/naru/u, 'the banner shows no path inside the container');
+  t.match(await type('kubectl get nodes -o wide'), /containerd:\/\/2\./u);
   await startRegistry();
   await type('kubectl create deployment web --image=nginx');
   await type('kubectl expose deployment web --port=80 --type=NodePort');
