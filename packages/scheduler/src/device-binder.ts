@@ -131,21 +131,17 @@ export class DeviceBinder {
 
   /** Whether an earlier attempt to bind the pod has left a claim for its extended resources, which suits only one node. */
   hasExtendedClaim(info: PodInfo): boolean {
-    if (info.requests.scalars.size === 0) return false;
-    return (
-      info.pod.status?.extendedResourceClaimStatus !== undefined ||
-      this.#options.cache.extendedClaimsOf(info).length > 0
-    );
+    return info.requests.scalars.size > 0 && this.#options.cache.extendedClaimsOf(info).length > 0;
   }
 
-  /** Deletes those claims, unless the pod has changed: it may be bound by now. */
+  /** Deletes those claims, unless the pod has changed: it may be bound by now. Its status cannot be cleared, only overwritten. */
   async discardExtendedClaims(info: PodInfo): Promise<void> {
     const { client, cache, logger } = this.#options;
     const { namespace, pod } = info;
     const claims = cache.extendedClaimsOf(info);
     const metadata = { '$deleteFromPrimitiveList/finalizers': [wellKnownFinalizers.claimProtection] };
     try {
-      await this.#setExtendedStatus(info, null, pod.metadata.resourceVersion);
+      await this.#patchStatus(info, {}, pod.metadata.resourceVersion);
       for (const claim of claims) {
         const { name, uid } = claim.metadata;
         await unlessGone(this.#patch(claim, { metadata }));
@@ -179,7 +175,9 @@ export class DeviceBinder {
     const { name: _name, uid: _uid, ...metadata } = placeholder.metadata;
     entry.claim = await client.create(resourceClaims, { ...placeholder, metadata }, { namespace: pod.namespace });
     cache.moveInFlight(placeholder, entry.claim, entry.allocation);
-    await this.#setExtendedStatus(pod, { requestMappings, resourceClaimName: entry.claim.metadata.name });
+    await this.#patchStatus(pod, {
+      extendedResourceClaimStatus: { requestMappings, resourceClaimName: entry.claim.metadata.name },
+    });
     // The cache counts the written allocation only of a claim that the informer has.
     const deadlineMs = clock.monotonic() + NEW_CLAIM_TIMEOUT_MS;
     while (this.#latest(entry.claim) === undefined) {
@@ -189,12 +187,8 @@ export class DeviceBinder {
     }
   }
 
-  async #setExtendedStatus(
-    { name, namespace, uid }: PodInfo,
-    value: object | null,
-    resourceVersion?: string,
-  ): Promise<void> {
-    const patch = { metadata: { uid, resourceVersion }, status: { extendedResourceClaimStatus: value } };
+  async #patchStatus({ name, namespace, uid }: PodInfo, status: object, resourceVersion?: string): Promise<void> {
+    const patch = { metadata: { uid, resourceVersion }, status };
     await this.#options.client.patch(pods, name, 'strategic', patch, { namespace, subresource: 'status' });
   }
 

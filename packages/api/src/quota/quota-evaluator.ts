@@ -292,9 +292,8 @@ function payerOf(claim: ResourceClaim, related: RelatedObjects): Pod | undefined
   const owner = extendedClaimOwner(claim);
   const pod = owner && related.pod(owner.name);
   if (owner === undefined || pod?.metadata.uid !== owner.uid) return undefined;
-  const name =
-    pod.status?.extendedResourceClaimStatus?.resourceClaimName ??
-    (related.firstExtendedClaim(owner.uid) ?? claim).metadata.name;
+  // The pod's status may still name the deleted claim of an earlier attempt.
+  const { name } = (related.firstExtendedClaim(owner.uid) ?? claim).metadata;
   return name === claim.metadata.name ? pod : undefined;
 }
 
