@@ -233,6 +233,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         outExtension: { '.js': '.cjs' },
         // Comments and indentation would add a tenth to the package. Names stay, for stack traces.
         minifyWhitespace: true,
+        minifySyntax: true,
         lineLimit: 120,
         define: { ...define, ...asFunction.define },
       },
