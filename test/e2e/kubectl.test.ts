@@ -53,7 +53,7 @@ const deployment = {
 };
 
 await tour('discovery and cluster information', [
-  { run: 'version', says: /Server Version: v1\.36/u },
+  { run: 'version', says: /Server Version: v1\.37/u },
   { run: 'cluster-info', says: /Kubernetes control plane.* is running at/u },
   { run: 'api-versions', says: [/^apps\/v1$/mu, /^v1$/mu] },
   { run: 'api-resources', says: [/^deployments +deploy +apps\/v1 +true +Deployment$/mu, /^pods +po +v1/mu] },

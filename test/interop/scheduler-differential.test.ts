@@ -92,10 +92,12 @@ async function upstreamPlugins(text: string): Promise<Record<string, string[]>> 
   );
 }
 
-await t.test('filters run in the order of kube-scheduler', async (t) => {
+await t.test('filters run in the order of kube-scheduler, apart from one that is newer than 1.34', async (t) => {
   for (const [name, text] of Object.entries(orderedConfigs))
     t.same(
-      parseConfig(text).profiles[0]?.filters.map((plugin) => plugin.name),
+      parseConfig(text)
+        .profiles[0]?.filters.map((plugin) => plugin.name)
+        .filter((each) => each !== 'NodeDeclaredFeatures'),
       (await upstreamPlugins(text))['filter'],
       name,
     );

@@ -13,6 +13,26 @@ export const knownDifferences: readonly KnownDifference[] = [
     at: /startTime$/u,
   },
   {
+    reason: 'Since 1.37, a bound claim has the condition Unused.',
+    why: 'newer',
+    request: /: PersistentVolumeClaim /u,
+    at: /\.status\.conditions$/u,
+    ours: /"type":"Unused"/u,
+  },
+  {
+    reason: 'Since 1.37, an autoscaler reports the generation that it has observed.',
+    why: 'newer',
+    request: /: HorizontalPodAutoscaler /u,
+    at: /\.observedGeneration$/u,
+  },
+  {
+    reason: 'Since 1.37, an autoscaler that has scaled has the condition ScaledToZero.',
+    why: 'newer',
+    request: /: HorizontalPodAutoscaler /u,
+    at: /\.status\.conditions$/u,
+    ours: /"type":"ScaledToZero"/u,
+  },
+  {
     reason: 'Upstream uses server-side apply where naru updates, so the field managers differ.',
     why: 'choice',
     request: /: (?:ClusterRole|ServiceCIDR) /u,

@@ -117,8 +117,8 @@ const definitions: readonly KnownDifference[] = [
     reason: 'Upstream names the Go types of a float that is too large for an integer.',
     why: 'go',
     at: /^message$/u,
-    ours: /in body must be of type integer: "number"/u,
-    upstream: /in body must be of type int64: "float64"/u,
+    ours: /in body must be of type integer: .+number/u,
+    upstream: /in body must be of type int64: .+float64/u,
   },
   {
     reason: 'The servers name different Go types and fields in these decoding errors.',

@@ -57,7 +57,10 @@ const state = (name: string, until: RegExp): Step => ({
       const calls = await readFile(callLogOf(cluster, node, `${name}-${node}`), 'utf8');
       const lines = [
         `claim ${status.capacity?.['storage']} ${status.allocatedResourceStatuses?.['storage'] ?? 'settled'}`,
-        ...(status.conditions ?? []).map(({ type, message = '' }) => `${type} ${message}`).toSorted(),
+        ...(status.conditions ?? [])
+          .filter(({ type }) => type !== 'Unused')
+          .map(({ type, message = '' }) => `${type} ${message}`)
+          .toSorted(),
         `calls: ${[...new Set(calls.trim().split('\n'))].join(', ')}`,
       ];
       assert.match(lines.join('\n'), until);

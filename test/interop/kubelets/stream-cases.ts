@@ -61,7 +61,7 @@ const sessions: readonly Session[] = [
   { path: 'portforward?ports=81' },
   { path: 'portforward' },
   { path: 'log', protocols: [] },
-  // containerd copies the input before it attaches the output, so the container answers with a delay.
+  // containerd copies the input before it attaches the output, and ends the output when the container exits. So the container waits before and after its answer.
   { path: 'attach?stdin=true&stdout=true', input: ['\0word\n'] },
 ];
 
@@ -80,7 +80,7 @@ export const streamCases: readonly KubeletCase[] = [
               command: [
                 'sh',
                 '-c',
-                'nc -ll -p 80 -e echo bye & until nc 127.0.0.1 80 </dev/null >/dev/null 2>&1; do sleep 0.1; done; echo ready; read word; sleep 2; echo "got $word"',
+                'nc -ll -p 80 -e echo bye & until nc 127.0.0.1 80 </dev/null >/dev/null 2>&1; do sleep 0.1; done; echo ready; read word; sleep 2; echo "got $word"; sleep 1',
               ],
             },
           ],

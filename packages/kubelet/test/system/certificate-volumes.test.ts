@@ -16,6 +16,7 @@ import {
 import { encodePem, newCertificate, pemBlocks } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import { ControlPlane } from './control-plane.ts';
 
