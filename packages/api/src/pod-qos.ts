@@ -1,4 +1,4 @@
-import type { PodSpec } from './object.ts';
+import type { Pod, PodSpec } from './object.ts';
 import { initAndRegularContainers } from './pod-containers.ts';
 import { parseQuantity } from './quantity.ts';
 
@@ -26,4 +26,9 @@ export function podQosClass(spec: PodSpec): QosClass {
 
 function amount(text: string | undefined): bigint {
   return text === undefined ? 0n : parseQuantity(text).nanos;
+}
+
+/** The class that the pod was given at its creation. It never changes, even if a later version would compute another. */
+export function qosClassOf({ spec = { containers: [] }, status }: Pod): QosClass {
+  return (status?.qosClass as QosClass | undefined) ?? podQosClass(spec);
 }

@@ -5,7 +5,13 @@ import { VirtualClock } from '@naru/testkit';
 import { cgroupFlags, cgroupOptions, checkHost } from '../src/cgroup-flags.ts';
 import { RuntimeError } from '../src/errors.ts';
 import { parseThresholds } from '../src/plan/eviction.ts';
-import { containerResources, oomScoreAdjust, podResources, qosCpuShares } from '../src/plan/linux-resources.ts';
+import {
+  containerResources,
+  oomScoreAdjust,
+  podCgroup,
+  podResources,
+  qosCpuShares,
+} from '../src/plan/linux-resources.ts';
 import { allocatable } from '../src/plan/node-allocatable.ts';
 import { PodCgroups, type CgroupDriver, type CgroupPolicy } from '../src/pod/pod-cgroups.ts';
 import { cgroupDriverReader, readCgroupDriver } from '../src/runtime/cri/cgroup-driver.ts';
@@ -177,4 +183,9 @@ await t.test('the runtime is asked for its cgroup driver once per connection', a
   t.same([await read(), await read()], ['cgroupfs', 'cgroupfs']);
   client.connectionCount++;
   t.same([await read(), await read()], ['systemd', 'systemd']);
+});
+
+await t.test('a pod stays in the cgroup of the QoS class that it was created with', async (t) => {
+  t.equal(podCgroup(limitedPod, '/'), '/kubepods/burstable/poda-b');
+  t.equal(podCgroup({ ...limitedPod, status: { qosClass: 'BestEffort' } }, '/'), '/kubepods/besteffort/poda-b');
 });

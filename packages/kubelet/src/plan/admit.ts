@@ -5,7 +5,7 @@ import {
   longRunningContainers,
   matchesNodeAffinity,
   parseQuantity,
-  podQosClass,
+  qosClassOf,
   podRequests,
   zeroQuantity,
   type Container,
@@ -13,7 +13,6 @@ import {
   type Pod,
 } from '@naru/api';
 import { appArmorProfileOf } from '@naru/api/rules';
-import { specOf } from './pod-spec.ts';
 
 type ContainerPort = NonNullable<Container['ports']>[number];
 
@@ -132,7 +131,7 @@ function compareResizes(a: ResizingPod, b: ResizingPod): number {
   const grows = ({ allocated, desired }: ResizingPod): number =>
     Number(['cpu', 'memory'].some((name) => requested(desired, name) > requested(allocated, name)));
   const priority = ({ desired }: ResizingPod): number => desired.spec?.priority ?? 0;
-  const guaranteed = ({ desired }: ResizingPod): number => Number(podQosClass(specOf(desired)) === 'Guaranteed');
+  const guaranteed = ({ desired }: ResizingPod): number => Number(qosClassOf(desired) === 'Guaranteed');
   return (
     grows(a) - grows(b) ||
     priority(b) - priority(a) ||

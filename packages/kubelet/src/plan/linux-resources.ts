@@ -4,7 +4,7 @@ import {
   isSidecar,
   parseQuantity,
   podLimits,
-  podQosClass,
+  qosClassOf,
   podRequests,
   type Container,
   type Pod,
@@ -80,7 +80,7 @@ function cpuResources({ request, limit }: { readonly request: number; readonly l
 export function oomScoreAdjust(pod: Stored<Pod>, container: Container, memoryCapacityBytes: number): number {
   const spec = specOf(pod);
   if (isCritical(pod) && spec.priorityClassName === 'system-node-critical') return OOM_SCORE.guaranteed;
-  const quality = podQosClass(spec);
+  const quality = qosClassOf(pod);
   if (quality === 'Guaranteed') return OOM_SCORE.guaranteed;
   if (quality === 'BestEffort') return OOM_SCORE.bestEffort;
   const share = podLevelMemoryShare(pod);
@@ -115,7 +115,7 @@ export function qosCgroup(qosClass: QosClass, root: string): string {
 }
 
 export function podCgroup(pod: Stored<Pod>, root: string): string {
-  return `${qosCgroup(podQosClass(specOf(pod)), root)}/pod${pod.metadata.uid}`;
+  return `${qosCgroup(qosClassOf(pod), root)}/pod${pod.metadata.uid}`;
 }
 
 /** A pod's possible cgroup paths, one for each QoS class. */
@@ -128,7 +128,7 @@ const milliCPURequest = ({ spec }: Pod): number => podRequests(spec).get('cpu')?
 /** The CPU shares of a QoS class's cgroup: the sum of its pods' requests for Burstable, and the minimum for BestEffort. */
 export function qosCpuShares(qosClass: 'Burstable' | 'BestEffort', activePods: readonly Pod[]): number {
   if (qosClass === 'BestEffort') return CPU_SHARES_MIN;
-  const burstable = activePods.filter((pod) => podQosClass(specOf(pod)) === 'Burstable');
+  const burstable = activePods.filter((pod) => qosClassOf(pod) === 'Burstable');
   return cpuSharesOf(burstable.reduce((sum, pod) => sum + milliCPURequest(pod), 0));
 }
 
@@ -138,7 +138,7 @@ export function qosCpuShares(qosClass: 'Burstable' | 'BestEffort', activePods: r
  */
 export function podResources(pod: Stored<Pod>): LinuxContainerResources {
   const spec = specOf(pod);
-  if (podQosClass(spec) === 'BestEffort') return { cpuShares: CPU_SHARES_MIN };
+  if (qosClassOf(pod) === 'BestEffort') return { cpuShares: CPU_SHARES_MIN };
   const limits = podLimits(spec);
   const limitOf = (name: 'cpu' | 'memory') => {
     const hasLimit = ({ resources }: Pick<Container, 'resources'>): boolean =>
