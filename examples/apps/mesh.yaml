@@ -5,7 +5,7 @@
 apiVersion: v1
 kind: Service
 metadata: { name: reviews, labels: { app: reviews } }
-spec: { selector: { app: reviews }, ports: [{ name: http, port: 9080 }], trafficDistribution: PreferClose }
+spec: { selector: { app: reviews }, ports: [{ name: http, port: 9080 }], trafficDistribution: PreferSameZone }
 ---
 apiVersion: apps/v1
 kind: Deployment

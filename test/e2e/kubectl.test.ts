@@ -241,7 +241,7 @@ await t.test('apply creates the objects of examples/apps, and changes none of th
   const expected = /ensure CRDs are installed first|^resource mapping not found|^Warning: \S+ has no effect: /u;
   t.strictSame(
     stderr.split('\n').filter((line) => line !== '' && !expected.test(line)),
-    [],
+    ['Warning: spec.externalIPs is deprecated and may no longer be implemented in some clusters'],
   );
   await frozen.settle();
   await kubectl(`apply ${[...stderr.matchAll(/ from "([^"]+)"/gu)].map(([, file]) => `-f '${file}'`).join(' ')}`);
