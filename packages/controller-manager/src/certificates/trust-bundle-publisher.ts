@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { clusterTrustBundles, isAlreadyExists, type ClusterTrustBundle } from '@naru/api';
+import { clusterTrustBundles, isAlreadyExists, isNotFound, type ClusterTrustBundle } from '@naru/api';
 import { unlessGone, type Informer } from '@naru/client';
 import { encodePem, pemBlocks, type DynamicTls } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
@@ -33,11 +33,14 @@ export class TrustBundlePublisher extends KeyedLoop {
     if (present === undefined) {
       const bundle = { apiVersion: 'certificates.k8s.io/v1', kind: 'ClusterTrustBundle', metadata: { name }, spec };
       await client.create(clusterTrustBundles, bundle, { signal }).catch((error: unknown) => {
-        if (!isAlreadyExists(error)) throw error;
+        // An API server before 1.37 lacks the resource.
+        if (!isAlreadyExists(error) && !isNotFound(error)) throw error;
       });
     } else if (present.spec.trustBundle !== trustBundle)
       await client.update(clusterTrustBundles, { ...present, spec }, { signal });
-    for (const { metadata } of this.#bundles.list())
-      if (metadata.name !== name) await unlessGone(client.delete(clusterTrustBundles, metadata.name, { signal }));
+    for (const { metadata } of this.#bundles.list().filter((each) => each.metadata.name !== name)) {
+      const body = { preconditions: { uid: metadata.uid } };
+      await unlessGone(client.delete(clusterTrustBundles, metadata.name, { signal, body }));
+    }
   }
 }
