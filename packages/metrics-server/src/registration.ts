@@ -8,7 +8,16 @@ import {
   type Service,
 } from '@naru/api';
 import { Controller, unlessGone, type Client, type Informer, type InformerFactory } from '@naru/client';
-import type { Cancel, Clock, DynamicTls, HostPort, Logger, Registry } from '@naru/component';
+import {
+  encodePem,
+  pemBlocks,
+  type Cancel,
+  type Clock,
+  type DynamicTls,
+  type HostPort,
+  type Logger,
+  type Registry,
+} from '@naru/component';
 
 export const serviceName = { namespace: 'kube-system', name: addonNames.metrics.service } as const;
 const { v1: copyName, v1beta1: apiServiceName } = addonNames.metrics.apiServices;
@@ -113,9 +122,9 @@ export class Registration implements AsyncDisposable {
 
   async #register(service: Service | undefined, signal: AbortSignal): Promise<void> {
     const { client, address, tls } = this.#options;
-    const [certificate = ''] = pemBlocks(tls.current.cert ?? '');
+    const [certificate = ''] = certificatesIn(tls.current.cert ?? '');
     const apiService = this.#apiServices.get('', apiServiceName);
-    const known = pemBlocks(Buffer.from(apiService?.spec?.caBundle ?? '', 'base64').toString());
+    const known = certificatesIn(Buffer.from(apiService?.spec?.caBundle ?? '', 'base64').toString());
     const isNewest = certificate !== this.#published || !known.slice(0, -1).includes(certificate);
     if (!isNewest && service !== undefined) return;
     const spec = { type: 'ExternalName', externalName: address.host };
@@ -130,7 +139,7 @@ export class Registration implements AsyncDisposable {
       group: 'metrics.k8s.io',
       version: 'v1beta1',
       service: { ...serviceName, port: address.port },
-      caBundle: Buffer.from(`${bundle.join('\n')}\n`).toString('base64'),
+      caBundle: Buffer.from(bundle.join('')).toString('base64'),
       groupPriorityMinimum: 100,
       versionPriority: 100,
     };
@@ -146,6 +155,4 @@ export class Registration implements AsyncDisposable {
   }
 }
 
-function pemBlocks(bundle: string): readonly string[] {
-  return bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu) ?? [];
-}
+const certificatesIn = (bundle: string): readonly string[] => pemBlocks(bundle).map(encodePem);
