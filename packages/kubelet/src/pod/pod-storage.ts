@@ -17,7 +17,7 @@ export interface PodStorage {
   /** Resolves with host paths by volume name, or with undefined while a mount is pending; the worker is then woken later. */
   setUpVolumes(pod: Stored<Pod>, sandbox: PodSandbox | undefined): Promise<ReadonlyMap<string, string> | undefined>;
   /** When a projected token or certificate must be renewed. Watches report all other changes to a volume's content. */
-  nextTokenRenewal(podUid: string): number | undefined;
+  nextCredentialRenewal(podUid: string): number | undefined;
   terminationMessage(pod: Stored<Pod>, container: Container, status: ContainerStatus): string | undefined;
   /** Releases the volumes of a pod whose containers will not run again. */
   unmount(podUid: string): Promise<void>;
@@ -29,7 +29,7 @@ export interface PodStorage {
 }
 
 interface DiskPodStorageOptions {
-  readonly volumes: Pick<VolumeManager, 'setUp' | 'nextTokenRenewal' | 'unmount' | 'tearDown'>;
+  readonly volumes: Pick<VolumeManager, 'setUp' | 'nextCredentialRenewal' | 'unmount' | 'tearDown'>;
   readonly objects: Pick<ObjectCache, 'release'>;
   readonly downwardFacts: (pod: Stored<Pod>, podIPs: readonly string[]) => DownwardFacts;
   /** Holds a directory per pod, named for its uid. */
@@ -56,8 +56,8 @@ export class DiskPodStorage implements PodStorage {
     return await volumes.setUp(downwardFacts(pod, sandboxIPs(sandbox)), { isRunning: sandbox !== undefined });
   }
 
-  nextTokenRenewal(podUid: string): number | undefined {
-    return this.#options.volumes.nextTokenRenewal(podUid);
+  nextCredentialRenewal(podUid: string): number | undefined {
+    return this.#options.volumes.nextCredentialRenewal(podUid);
   }
 
   terminationMessage(pod: Stored<Pod>, container: Container, status: ContainerStatus): string | undefined {

@@ -452,7 +452,7 @@ export class PodWorker {
     const resize = await this.#updateContainers(actions.containersToUpdate);
     const next = earliest(resize, await this.#startContainers(actions, { sandbox, volumes }));
     await sandboxes.collectGarbage(this.#lastRead);
-    return earliest(next, storage.nextTokenRenewal(this.uid));
+    return earliest(next, storage.nextCredentialRenewal(this.uid));
   }
 
   /** Whether containers may start in the sandbox. Only its first one waits, so that restarts do not depend on kube-proxy. */

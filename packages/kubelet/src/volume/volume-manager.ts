@@ -186,7 +186,7 @@ export class VolumeManager {
   }
 
   /** When a token or certificate in the pod's volumes must be renewed. */
-  nextTokenRenewal(podUid: string): number | undefined {
+  nextCredentialRenewal(podUid: string): number | undefined {
     const times = [this.#tokens.renewAt(podUid), this.#certificates.refreshAt(podUid)].filter((at) => at !== undefined);
     return times.length === 0 ? undefined : Math.min(...times);
   }

@@ -76,7 +76,7 @@ export class HollowVolumes implements PodStorage {
     return noPaths;
   }
 
-  nextTokenRenewal(): undefined {
+  nextCredentialRenewal(): undefined {
     return undefined;
   }
 
