@@ -7,6 +7,7 @@ import { wholeStore } from '../e2e/cluster-status.ts';
 import { ComposeProject, NGINX, patiently, ports, published, written } from './compose-project.ts';
 import { followReadme } from './compose-readme.ts';
 import { podWithDevice } from './subjects/devices.ts';
+import { BUSYBOX_IMAGE } from './busybox-image.ts';
 
 const project = await ComposeProject.open(t);
 const { type, failure, answer, terminal, write, allReady, ready } = project;
@@ -109,6 +110,32 @@ await t.test('a pod gets a DRA device', async (t) => {
   await project.apply(...podWithDevice('gpu'));
   await type('kubectl wait --for=condition=Ready pod/gpu --timeout=120s');
   t.equal((await type('kubectl exec gpu --container=main -- head -c 3 /dev/gpu | wc -c')).trim(), '3');
+});
+
+await t.test("a pod without root reads the API server's trust bundle and an image volume", async (t) => {
+  await project.loadBusybox();
+  const clusterTrustBundle = { signerName: 'kubernetes.io/kube-apiserver-serving', labelSelector: {}, path: 'ca.pem' };
+  const volumes = [
+    { name: 'trust', projected: { sources: [{ clusterTrustBundle }] } },
+    { name: 'image', image: { reference: BUSYBOX_IMAGE, pullPolicy: 'Never' } },
+  ];
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  await project.apply({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'volumes' },
+    spec: {
+      terminationGracePeriodSeconds: 0,
+      securityContext: { runAsUser: 1000 },
+      containers: [{ name: 'main', image: BUSYBOX_IMAGE, command: ['sleep', '600'], volumeMounts }],
+      volumes,
+    },
+  });
+  await type('kubectl wait --for=condition=Ready pod/volumes --timeout=120s');
+  const read = async (path: string): Promise<string> => (await type(`kubectl exec volumes -- cat ${path}`)).trim();
+  t.equal(await read('/trust/ca.pem'), await read('/var/run/secrets/kubernetes.io/serviceaccount/ca.crt'));
+  t.match(await type('kubectl exec volumes -- ls /image/bin'), /^busybox$/mu);
+  await type('kubectl delete pod volumes');
 });
 
 await t.test('pods resolve the host, and naru image reaches both nodes', async (t) => {
