@@ -64,7 +64,7 @@ await t.test('fewer rollouts of a Deployment are a shortcut, but more are not', 
   const comparison = new Comparison(() => undefined, []);
   const differences = ['1', '10'].flatMap((each) => comparison.differences(atRevision('2'), atRevision(each)));
   t.strictSame(
-    differences.map(({ isShortcut }) => isShortcut),
+    differences.map(({ isSkippedRollout }) => isSkippedRollout),
     [true, undefined],
   );
 });

@@ -27,7 +27,7 @@ export interface Difference {
   /** The number of objects above the expected one, if they differ. */
   readonly surplus?: number;
   /** A Deployment has had fewer rollouts, since a fault has let the operator skip an intermediate template. That is no damage. */
-  readonly isShortcut?: true;
+  readonly isSkippedRollout?: true;
   readonly text: string;
 }
 
@@ -204,7 +204,7 @@ export class Comparison {
     return differing.map(({ path, a, b }) => ({
       label,
       path: (a.length === 0 || b.length === 0 ? ancestorsOf(path).find((each) => maps.has(each)) : undefined) ?? path,
-      ...(isLowerRevision(path, a, b) && { isShortcut: true as const }),
+      ...(isLowerRevision(path, a, b) && { isSkippedRollout: true as const }),
       text:
         path === CREATED
           ? `${label}${where} was created ${show(b)} instead of ${show(a)}`.replaceAll('"', '')

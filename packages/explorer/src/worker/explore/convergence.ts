@@ -4,12 +4,12 @@
  */
 import { until } from '@naru/component/poll';
 import type { EmbeddedCluster } from '@naru/embedded';
-import { ClusterError } from '@naru/testing-core';
 import { describeCall, isEvent, isIncidental, isWrite, type Call } from '../faults/fault.ts';
 import type { Operator } from '../faults/operator.ts';
 import type { Comparison, Difference, State } from './comparison.ts';
 import type { Journal } from './journal.ts';
 import { sizeOf } from './output.ts';
+import { verdictOn, type Observation } from './verdict.ts';
 
 /** How often a step that has not ended looks again, if there is no traffic. */
 const POLL_MS = 50;
@@ -22,10 +22,10 @@ export interface ConvergenceOptions {
   readonly timeoutMs: number;
 }
 
-export interface Goal {
+export interface Judge {
+  /** It is called again only when the objects have changed. */
   readonly differencesOf: (state: State) => readonly Difference[];
-  /** Whether the result is known. Otherwise the wait lasts for the patience, since the operator may yet change it. */
-  readonly isOver: (differences: readonly Difference[], state: State) => boolean;
+  readonly observe: (state: State) => Omit<Observation, 'differences' | 'isStalled'>;
 }
 
 /** The time after the last progress, as positions in the operator's calls and in its output. */
@@ -39,8 +39,8 @@ export interface Converged {
   readonly differences: readonly Difference[];
   /** Undefined if the wait has ended before the patience. */
   readonly idleness?: Idleness;
-  /** Set if the operator was still making progress at the timeout. The differences are then its latest changes. */
-  readonly error?: ClusterError;
+  /** Set if the step has failed. Without a message, the objects differ from the baseline. */
+  readonly failure?: { readonly differences: readonly Difference[]; readonly message?: string };
 }
 
 export const stateOf = ({ injector }: Operator, journal: Journal): State => ({
@@ -50,8 +50,8 @@ export const stateOf = ({ injector }: Operator, journal: Journal): State => ({
   ),
 });
 
-/** Waits until the goal is reached, or neither the objects nor the operator's requests have shown anything new for `patienceMs`. */
-export async function converge(operator: Operator, options: ConvergenceOptions, goal: Goal): Promise<Converged> {
+/** Waits for a verdict. The operator makes progress while the objects change, or it sends requests that it has not sent before. */
+export async function converge(operator: Operator, options: ConvergenceOptions, judge: Judge): Promise<Converged> {
   const { cluster, journal, comparison, patienceMs, timeoutMs } = options;
   const { injector } = operator;
   const position = (): readonly [number, number] => [injector.calls.length, sizeOf(operator.options.outputFile)];
@@ -66,22 +66,29 @@ export async function converge(operator: Operator, options: ConvergenceOptions, 
     await cluster.settle({ timeout: timeoutMs });
     const state = stateOf(operator, journal);
     const isSame = state.changed === previous?.state.changed && state.written.size === previous.state.written.size;
-    const differences = (isSame ? previous?.differences : undefined) ?? goal.differencesOf(state);
-    if (goal.isOver(differences, state)) return { state, differences };
-    const changes = previous === undefined || isSame ? [] : comparison.differences(previous.state, state);
+    const differences = (isSame ? previous?.differences : undefined) ?? judge.differencesOf(state);
     const known = seen.size;
     // A request in flight would count twice: without its outcome, and with it.
     const isComplete = (call: Call): boolean => call.outcome !== undefined || isEvent(call) || call.verb === 'watch';
     for (const call of injector.calls) if (!isIncidental(call.kind) && isComplete(call)) seen.add(describeCall(call));
+    const changes = previous === undefined || isSame ? [] : comparison.differences(previous.state, state);
     if (previous === undefined || changes.length > 0 || seen.size > known)
       progress = { atMs: performance.now(), position: position() };
-    else if (nowMs >= progress.atMs + patienceMs) {
+    const isStalled = nowMs >= progress.atMs + patienceMs;
+    const verdict = verdictOn({ ...judge.observe(state), differences, isStalled });
+    if (verdict.type !== 'wait') {
       const [start, end] = [progress.position, position()];
-      return { state, differences, idleness: { calls: [start[0], end[0]], output: [start[1], end[1]] } };
+      const idleness: Idleness = { calls: [start[0], end[0]], output: [start[1], end[1]] };
+      return {
+        state,
+        differences,
+        ...(isStalled && { idleness }),
+        ...(verdict.type === 'fail' && { failure: verdict }),
+      };
     }
     if (progress.atMs > startMs + timeoutMs) {
-      const error = new ClusterError(`the cluster did not settle within ${timeoutMs} ms: the operator is still busy`);
-      return { state, differences: changes, error };
+      const message = `the cluster did not settle within ${timeoutMs} ms: the operator is still busy`;
+      return { state, differences, failure: { differences: changes, message } };
     }
     previous = { state, differences };
     const { activeMs } = injector;

@@ -22,7 +22,7 @@ import { startingPoint } from '../stand-in/starting-point.ts';
 import { Comparison } from './comparison.ts';
 import { Journal } from './journal.ts';
 import { planTrials, type Plan } from './plan.ts';
-import { WATCH_ENDING } from './recovery.ts';
+import { WATCH_SIGNATURE } from './recovery.ts';
 import { learn, type Reference } from './reference.ts';
 import type { RunOptions } from './run.ts';
 import { runTrials } from './trials.ts';
@@ -134,7 +134,7 @@ async function beginExploration(
     patienceMs: timeoutMsOf(options.patience ?? DEFAULT_PATIENCE_MS),
     names: options.names,
     isPatient: options.patience !== undefined,
-    finalEndings: new Set([WATCH_ENDING]),
+    knownIdleAfter: new Set([WATCH_SIGNATURE]),
   };
   const reference = await learn(base);
   const plan = planOf(reference, options);

@@ -15,7 +15,7 @@ const CLUSTER_PAUSE_MS_MAX = 1000;
 const REPEATED_WRITES_MAX = 20;
 
 /** The operator's behavior in the fault-free run. */
-export interface Pace {
+export interface BaselineTiming {
   readonly patienceMs: number;
   /** An operator that has been silent for this long has reacted. */
   readonly silenceMs: number;
@@ -24,33 +24,33 @@ export interface Pace {
   readonly calls: readonly Call[];
   /** Whether an object has this name in every run. */
   readonly isStable: (name: string) => boolean;
-  /** The results of `endingOf` after which it has been seen to do nothing new for the whole patience. */
-  readonly finalEndings: ReadonlySet<string>;
+  /** The results of `lastRequestSignature` after which it has been seen to do nothing new for the whole patience. */
+  readonly knownIdleAfter: ReadonlySet<string>;
 }
 
 const isRequest = (call: Call): boolean => !isEvent(call) && !isIncidental(call.kind);
 
 /** An operator that has just opened a watch has no reason to go on. */
-export const WATCH_ENDING = 'watch';
+export const WATCH_SIGNATURE = 'watch';
 
 /** The operator's latest request, without the object's name. */
-export function endingOf({ injector }: Operator): string {
+export function lastRequestSignature({ injector }: Operator): string {
   const { verb = 'watch', kind, subresource, outcome } = injector.calls.findLast(isRequest) ?? {};
   // An operator that is ahead of its cache gets these for any object.
   if (outcome === '404' || outcome === '409') return `${verb === 'get' ? verb : 'write'} ${outcome}`;
-  return verb === 'watch' ? WATCH_ENDING : [verb, kind, subresource, outcome].join(' ');
+  return verb === 'watch' ? WATCH_SIGNATURE : [verb, kind, subresource, outcome].join(' ');
 }
 
 export const watchedBy = ({ injector }: Operator): ReadonlySet<string> =>
   new Set(Array.from(injector.watches, ({ kind }) => kind));
 
-export async function untilWatching(operator: Operator, { watched, patienceMs }: Pace): Promise<void> {
+export async function untilWatching(operator: Operator, { watched, patienceMs }: BaselineTiming): Promise<void> {
   const isWatching = (): boolean => watched.isSubsetOf(watchedBy(operator));
   // `ready` restarts an operator that has exited during its start.
   await until(async () => isWatching() || (await operator.ready().then(isWatching)), patienceMs);
 }
 
-export async function untilSilent(operator: Operator, { silenceMs }: Pick<Pace, 'silenceMs'>): Promise<void> {
+export async function untilSilent(operator: Operator, { silenceMs }: Pick<BaselineTiming, 'silenceMs'>): Promise<void> {
   const { injector } = operator;
   const isSilent = (): boolean => injector.inFlight === 0 && performance.now() >= injector.activeMs + silenceMs;
   // An operator that polls is never silent.
@@ -66,17 +66,17 @@ async function untilRequest({ injector }: Operator, count: number, ms: number, k
 }
 
 /** Waits until a watch has missed the deletions of the fault-free step, so that no terminating object is left for the next list. */
-async function untilMissed({ injector }: Operator, { step, kind }: Call, pace: Pace): Promise<void> {
+async function untilMissed({ injector }: Operator, { step, kind }: Call, timing: BaselineTiming): Promise<void> {
   const countIn = (calls: readonly Call[]): number =>
     calls.filter((each) => each.verb === 'DELETED' && each.step === step && each.kind === kind).length;
   // A deletion never comes if it follows from the operator's reaction.
-  const isOwn = pace.calls.some(
+  const isOwn = timing.calls.some(
     (each) => each.effect === 'delete' && each.step === step && each.kind === kind && each.verb !== 'delete',
   );
-  const expected = isOwn ? 0 : countIn(pace.calls);
+  const expected = isOwn ? 0 : countIn(timing.calls);
   const hasMissedAll = (): boolean =>
     countIn(injector.calls) >= expected || performance.now() >= injector.activeMs + CLUSTER_PAUSE_MS_MAX;
-  await until(hasMissedAll, pace.patienceMs);
+  await until(hasMissedAll, timing.patienceMs);
 }
 
 function release({ injector }: Operator, armed: ArmedFault): void {
@@ -85,7 +85,12 @@ function release({ injector }: Operator, armed: ArmedFault): void {
 }
 
 /** Call it once, when the cluster is idle after the fault. @param callsAtFault the number of calls when the fault happened */
-export async function recover(operator: Operator, armed: ArmedFault, pace: Pace, callsAtFault: number): Promise<void> {
+export async function recover(
+  operator: Operator,
+  armed: ArmedFault,
+  timing: BaselineTiming,
+  callsAtFault: number,
+): Promise<void> {
   const { injector } = operator;
   const { fault, trigger } = armed;
   const { type } = fault;
@@ -93,24 +98,27 @@ export async function recover(operator: Operator, armed: ArmedFault, pace: Pace,
   if (type === 'pause') release(operator, armed);
   await operator.ready();
   if (type === 'restart' || type === 'stale-list') {
-    await untilWatching(operator, pace);
+    await untilWatching(operator, timing);
     await delay(CACHE_SYNC_MS);
   }
   // The objects may match already, and still a retry would add a duplicate.
-  if (type === 'lose-response' && trigger?.effect === 'create' && !pace.isStable(trigger.name))
-    await untilRequest(operator, callsAtFault, pace.patienceMs, kind);
-  else if (['refuse', 'lose-response', 'fail-read'].includes(type) && !pace.finalEndings.has(endingOf(operator)))
+  if (type === 'lose-response' && trigger?.effect === 'create' && !timing.isStable(trigger.name))
+    await untilRequest(operator, callsAtFault, timing.patienceMs, kind);
+  else if (
+    ['refuse', 'lose-response', 'fail-read'].includes(type) &&
+    !timing.knownIdleAfter.has(lastRequestSignature(operator))
+  )
     await untilRequest(operator, callsAtFault, RETRY_MS_MAX);
   const mayLackWatches = trigger?.isFailedByFault === true && (trigger.verb === 'list' || trigger.step === 0);
-  if (mayLackWatches) await untilWatching(operator, pace);
-  if (type === 'expire-watch' && trigger !== undefined) await untilMissed(operator, trigger, pace);
-  await untilSilent(operator, pace);
+  if (mayLackWatches) await untilWatching(operator, timing);
+  if (type === 'expire-watch' && trigger !== undefined) await untilMissed(operator, trigger, timing);
+  await untilSilent(operator, timing);
   if (!armed.isHolding) return;
   release(operator, armed);
   // client-go waits for about a second before it lists again.
-  if (type === 'expire-watch') await untilRequest(operator, injector.calls.length, pace.patienceMs, kind);
-  await untilWatching(operator, pace);
-  await untilSilent(operator, pace);
+  if (type === 'expire-watch') await untilRequest(operator, injector.calls.length, timing.patienceMs, kind);
+  await untilWatching(operator, timing);
+  await untilSilent(operator, timing);
 }
 
 /**

@@ -21,7 +21,7 @@ import {
   waitingSinceMs,
   type RunFailure,
 } from './run-state.ts';
-import { Span } from './span.ts';
+import { MultiStepFault } from './multi-step-fault.ts';
 import { StepError, Steps, type Step, type StepOptions, type Trace } from './steps.ts';
 
 /** How often a command is checked for an exit while the scenario has control. */
@@ -61,7 +61,7 @@ class Runner {
   readonly #operator: Operator;
   readonly #steps: Steps;
   /** Such a fault is alone in its run. */
-  readonly #span: Span | undefined;
+  readonly #multiStep: MultiStepFault | undefined;
   readonly #happened = new Set<ArmedFault>();
   readonly #failed = Promise.withResolvers<never>();
   #state = starting;
@@ -72,9 +72,9 @@ class Runner {
     const onFault = (armed: ArmedFault): void => this.#onFault(armed);
     this.#operator = new Operator({ ...options, reportsCrashes: true, outputFile: this.#outputFile, onFault });
     this.#failed.promise.catch(() => undefined);
-    const spanning = options.faults?.find(({ releaseStep }) => releaseStep !== undefined);
-    this.#span = spanning && new Span(spanning, (armed) => this.#steps.beginRecovery(armed));
-    this.#steps = new Steps(this.#operator, this.#span, options);
+    const multiStep = options.faults?.find(({ releaseStep }) => releaseStep !== undefined);
+    this.#multiStep = multiStep && new MultiStepFault(multiStep, (armed) => this.#steps.beginRecovery(armed));
+    this.#steps = new Steps(this.#operator, this.#multiStep, options);
   }
 
   async run(): Promise<Run> {
@@ -103,7 +103,7 @@ class Runner {
       async () => await scenario().catch((error: unknown) => this.#scenarioThrew(error)),
     );
     context.scenario = undefined;
-    if (this.#span?.hasScenarioFailed !== true) {
+    if (this.#multiStep?.hasScenarioFailed !== true) {
       await this.#endStep({ isLast: true });
       await this.#runUsers('the invariant', invariant);
     }
@@ -126,7 +126,7 @@ class Runner {
       failure,
       differences: failure?.differences ?? [],
       hasCrashed: this.#operator.hasCrashed,
-      needsEachStep: this.#span?.isImpossible === true,
+      needsEachStep: this.#multiStep?.isImpossible === true,
       isAbandoned: this.#state.name === 'abandoned',
     };
   }
@@ -144,8 +144,8 @@ class Runner {
 
   /** A scenario may assert the results of a step that the operator has never seen. */
   #scenarioThrew(error: unknown): void {
-    if (hasFailed(this.#state) || this.#span?.hasHidden !== true) throw error;
-    this.#span.hasScenarioFailed = true;
+    if (hasFailed(this.#state) || this.#multiStep?.hasHidden !== true) throw error;
+    this.#multiStep.hasScenarioFailed = true;
   }
 
   #onFault(armed: ArmedFault): void {
@@ -154,9 +154,9 @@ class Runner {
     this.#happened.add(armed);
     this.#outputAtFault = sizeOf(this.#outputFile);
     void releaseIfLooping(this.#operator, armed);
-    if (this.#span === undefined) this.#steps.beginRecovery(armed);
-    // The operator's start cannot be hidden from it, so a span in step 0 ends at once.
-    else this.#span.begin(armed, () => (this.#state.name === 'starting' ? 0 : waitingSinceMs(this.#state)));
+    if (this.#multiStep === undefined) this.#steps.beginRecovery(armed);
+    // The operator's start cannot be hidden from it, so such a fault in step 0 ends at once.
+    else this.#multiStep.begin(armed, () => (this.#state.name === 'starting' ? 0 : waitingSinceMs(this.#state)));
   }
 
   /** Runs a function of the user. Its limit is twice the timeout, so that a wait in it can report its own timeout first. */

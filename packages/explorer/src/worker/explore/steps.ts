@@ -4,16 +4,23 @@ import { stepName, type Names } from '../../names.ts';
 import { isWrite, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import type { Operator } from '../faults/operator.ts';
-import { CREATED, type Difference, type State } from './comparison.ts';
-import { converge, stateOf, type ConvergenceOptions, type Goal, type Idleness } from './convergence.ts';
+import type { Difference, State } from './comparison.ts';
+import { converge, stateOf, type ConvergenceOptions, type Idleness, type Judge } from './convergence.ts';
 import type { History } from './history.ts';
-import { endingOf, recover, untilSilent, untilWatching, watchedBy, type Pace } from './recovery.ts';
-import type { Span } from './span.ts';
+import {
+  lastRequestSignature,
+  recover,
+  untilSilent,
+  untilWatching,
+  watchedBy,
+  type BaselineTiming,
+} from './recovery.ts';
+import type { MultiStepFault } from './multi-step-fault.ts';
 
 /** An operator that watches, has written nothing and has been silent for this long has finished its start. */
 const START_SILENCE_MS = 500;
 /** Stands for the start of an operator that finds its objects already there. */
-const RESTART_ENDING = 'restart';
+const RESTART_SIGNATURE = 'restart';
 
 /** The part of a run that later runs are compared with. */
 export interface Trace {
@@ -25,12 +32,14 @@ export interface Trace {
 }
 
 export interface StepOptions extends ConvergenceOptions {
-  /** The endings after which the operator has been seen to stay idle. A run adds those that it has waited for. */
-  readonly finalEndings: Set<string>;
-  /** Whether a step with a fault waits for late damage even after a final ending. */
+  /** The values of `lastRequestSignature` after which the operator has been seen to stay idle. A run adds those that it has waited for. */
+  readonly knownIdleAfter: Set<string>;
+  /** Whether a step with a fault waits for late damage even after a request in `knownIdleAfter`. */
   readonly isPatient: boolean;
   /** Undefined for the first run. */
-  readonly reference?: (Trace & { readonly isStable?: Pace['isStable']; readonly history?: History }) | undefined;
+  readonly reference?:
+    | (Trace & { readonly isStable?: BaselineTiming['isStable']; readonly history?: History })
+    | undefined;
   /** Without any, a step that differs from the reference does not end the run. */
   readonly faults?: readonly Fault[];
   readonly silenceMs?: number;
@@ -70,19 +79,19 @@ export class Steps {
   watched: Trace['watched'] = new Set();
   readonly #options: StepOptions;
   readonly #operator: Operator;
-  readonly #span: Span | undefined;
-  readonly #pace: Pace;
+  readonly #multiStep: MultiStepFault | undefined;
+  readonly #timing: BaselineTiming;
   /** The fields that have differed for the whole patience. A run without faults does not wait for them again. */
-  readonly #lasting = new Set<string>();
+  readonly #varyingFields = new Set<string>();
   #recovery: Recovery = { name: 'no fault' };
 
-  constructor(operator: Operator, span: Span | undefined, options: StepOptions) {
+  constructor(operator: Operator, multiStep: MultiStepFault | undefined, options: StepOptions) {
     this.#options = options;
     this.#operator = operator;
-    this.#span = span;
-    const { patienceMs, silenceMs = 0, reference, finalEndings } = options;
+    this.#multiStep = multiStep;
+    const { patienceMs, silenceMs = 0, reference, knownIdleAfter } = options;
     const { watched = new Set<string>(), calls = [], isStable = () => true } = reference ?? {};
-    this.#pace = { patienceMs, silenceMs, watched, calls, isStable, finalEndings };
+    this.#timing = { patienceMs, silenceMs, watched, calls, isStable, knownIdleAfter };
   }
 
   beginRecovery(armed: ArmedFault): void {
@@ -93,7 +102,7 @@ export class Steps {
     this.#recovery = {
       name: 'recovering',
       fault: armed.fault,
-      recover: async () => await (recovered ??= recover(this.#operator, armed, this.#pace, length)),
+      recover: async () => await (recovered ??= recover(this.#operator, armed, this.#timing, length)),
       background,
     };
     // The scenario may be in `waitFor`, which does not settle. The step's own settling reports any error.
@@ -112,7 +121,7 @@ export class Steps {
     const { injector } = this.#operator;
     const index = injector.step;
     await this.#operator.ready();
-    if (index === 0) await untilWatching(this.#operator, this.#pace);
+    if (index === 0) await untilWatching(this.#operator, this.#timing);
     const state = (await this.#skipStep(step)) ?? (await this.#finishStep(step));
     if (index === 0) this.watched = watchedBy(this.#operator);
     this.states.push(state);
@@ -120,7 +129,7 @@ export class Steps {
       journal.phase = 'after the restart';
       this.#operator.restart();
       await this.#operator.ready();
-      await untilWatching(this.#operator, this.#pace);
+      await untilWatching(this.#operator, this.#timing);
       await this.#finishStep(step);
     }
     // A later restart must not get a stale list.
@@ -136,11 +145,13 @@ export class Steps {
   async #skipStep({ timeoutMs = this.#options.timeoutMs }: Step): Promise<State | undefined> {
     const { cluster, journal, comparison, reference } = this.#options;
     const { step } = this.#operator.injector;
-    if (this.#span?.covers(step) !== true) return undefined;
+    if (this.#multiStep?.covers(step) !== true) return undefined;
     // The fault happens when the proxy gets the event.
     await cluster.settle({ timeout: timeoutMs });
-    await untilSilent(this.#operator, this.#pace);
-    return this.#span.skips(step, reference?.states ?? [], comparison) ? stateOf(this.#operator, journal) : undefined;
+    await untilSilent(this.#operator, this.#timing);
+    return this.#multiStep.skips(step, reference?.states ?? [], comparison)
+      ? stateOf(this.#operator, journal)
+      : undefined;
   }
 
   async #finishStep(step: Step): Promise<State> {
@@ -151,72 +162,74 @@ export class Steps {
     // The operator may still be repeating writes. If those counted toward the next step, a fault would hit another request.
     const isNear = ({ fault, trigger }: ArmedFault): boolean =>
       trigger === undefined && [index, index + 1].includes(fault.step ?? index);
-    const needsSilence = faults.length === 0 || injector.faults.some(isNear) || this.#span?.skipped !== undefined;
+    const needsSilence = faults.length === 0 || injector.faults.some(isNear) || this.#multiStep?.skipped !== undefined;
     if (reference !== undefined && needsSilence) {
       const { length } = injector.calls;
-      await untilSilent(this.#operator, this.#pace);
+      await untilSilent(this.#operator, this.#timing);
       if (injector.calls.length > length || this.#isRecovering) state = await this.#converge(step);
     }
-    const damage = reference?.history?.differences(index, state) ?? [];
-    if (damage.length > 0) this.#differ(damage, step);
     return state;
   }
 
   async #converge(step: Step): Promise<State> {
-    const { faults = [], finalEndings, timeoutMs } = this.#options;
+    const { knownIdleAfter, timeoutMs, names } = this.#options;
     if (this.#recovery.name === 'recovering') this.#recovery.background.abort();
     const options = { ...this.#options, timeoutMs: step.timeoutMs ?? timeoutMs };
-    const { state, differences, idleness, error } = await converge(this.#operator, options, this.#goalOf(step));
-    if (error !== undefined) throw new StepError(error.message, differences);
-    // The first run has waited for the end of the start only if the operator wrote early in it.
-    const isKnown =
-      this.#operator.injector.step > 0 || this.#pace.calls.some((each) => each.step === 0 && isWrite(each));
-    if (differences.length > 0 && faults.length > 0 && isKnown) this.#differ(differences, step);
-    for (const { label, path } of differences) if (path !== undefined) this.#lasting.add(`${label}:${path}`);
+    const { state, differences, idleness, failure } = await converge(this.#operator, options, this.#judgeOf(step));
+    if (failure !== undefined) {
+      const when = step.isLast ? 'at the end' : `after ${stepName(this.#operator.injector.step, names)}`;
+      const { message = `the objects differ from the run without faults ${when}` } = failure;
+      throw new StepError(message, failure.differences);
+    }
+    for (const { label, path } of differences) if (path !== undefined) this.#varyingFields.add(`${label}:${path}`);
     if (idleness !== undefined) this.idleness.push(idleness);
-    if (idleness !== undefined && differences.length === 0) for (const each of this.#endings()) finalEndings.add(each);
+    if (idleness !== undefined && differences.length === 0)
+      for (const each of this.#signatures()) knownIdleAfter.add(each);
     if (this.#recovery.name === 'recovering') this.#recovery = { name: 'matched', recover: this.#recovery.recover };
     return state;
   }
 
-  #goalOf({ isLast }: Step): Goal {
-    const { reference, faults = [], comparison, finalEndings, isPatient, patienceMs } = this.#options;
-    const { injector } = this.#operator;
-    const expected = isLast ? reference?.states.at(-1) : reference?.states[injector.step];
-    if (expected === undefined) {
-      const silenceMs = Math.min(START_SILENCE_MS, patienceMs);
-      const hasStarted = (): boolean =>
-        injector.step === 0 &&
-        injector.watches.size > 0 &&
-        !injector.calls.some(isWrite) &&
-        performance.now() >= injector.activeMs + silenceMs;
-      return { differencesOf: () => [], isOver: hasStarted };
-    }
-    const counts = ({ label, path, isShortcut }: Difference): boolean =>
-      faults.length > 0 ? isShortcut !== true : !this.#lasting.has(`${label}:${path}`);
+  #judgeOf({ isLast }: Step): Judge {
+    const { reference, faults = [] } = this.#options;
+    const { step } = this.#operator.injector;
+    const expected = isLast ? reference?.states.at(-1) : reference?.states[step];
+    // The first run has waited for the end of the start only if the operator wrote early in it.
+    const isComplete = step > 0 || this.#timing.calls.some((each) => each.step === 0 && isWrite(each));
     return {
-      differencesOf: (state) =>
-        this.#span?.skipped === undefined
-          ? comparison.differences(expected, state).filter(counts)
-          : comparison.despiteSkipped(expected, state, this.#span.skipped),
-      isOver: (differences, state) => {
-        // Nothing undoes a deletion, so there is no need to wait once the objects are back.
-        const hasDeleted = (): boolean =>
-          reference?.history?.differences(injector.step, state).some(({ path }) => path === undefined) === true;
-        if (differences.length > 0) return differences.every(({ path }) => path === CREATED) && hasDeleted();
-        return !this.#isRecovering || (!isPatient && this.#endings().every((each) => finalEndings.has(each)));
-      },
+      differencesOf: (state) => (expected === undefined ? [] : this.#differences(expected, state)),
+      observe: (state) => ({
+        damage: () => reference?.history?.differences(step, state) ?? [],
+        isStrict: faults.length > 0 && isComplete,
+        mayAct: expected === undefined ? !this.#hasStarted() : this.#mayReactToFault(),
+      }),
     };
   }
 
-  #endings(): readonly string[] {
-    const hasRestarted =
-      this.#recovery.name === 'recovering' && ['restart', 'stale-list'].includes(this.#recovery.fault.type);
-    return [endingOf(this.#operator), ...(hasRestarted ? [RESTART_ENDING] : [])];
+  #differences(expected: State, state: State): readonly Difference[] {
+    const { faults = [], comparison } = this.#options;
+    const skipped = this.#multiStep?.skipped;
+    if (skipped !== undefined) return comparison.despiteSkipped(expected, state, skipped);
+    return comparison
+      .differences(expected, state)
+      .filter(({ label, path, isSkippedRollout }) =>
+        faults.length > 0 ? isSkippedRollout !== true : !this.#varyingFields.has(`${label}:${path}`),
+      );
   }
 
-  #differ(differences: readonly Difference[], { isLast }: Step): never {
-    const when = isLast ? 'at the end' : `after ${stepName(this.#operator.injector.step, this.#options.names)}`;
-    throw new StepError(`the objects differ from the run without faults ${when}`, differences);
+  #hasStarted(): boolean {
+    const { step, watches, calls, activeMs } = this.#operator.injector;
+    const silenceMs = Math.min(START_SILENCE_MS, this.#options.patienceMs);
+    return step === 0 && watches.size > 0 && !calls.some(isWrite) && performance.now() >= activeMs + silenceMs;
+  }
+
+  #mayReactToFault(): boolean {
+    const { isPatient, knownIdleAfter } = this.#options;
+    return this.#isRecovering && (isPatient || this.#signatures().some((each) => !knownIdleAfter.has(each)));
+  }
+
+  #signatures(): readonly string[] {
+    const hasRestarted =
+      this.#recovery.name === 'recovering' && ['restart', 'stale-list'].includes(this.#recovery.fault.type);
+    return [lastRequestSignature(this.#operator), ...(hasRestarted ? [RESTART_SIGNATURE] : [])];
   }
 }

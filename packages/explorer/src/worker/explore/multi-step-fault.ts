@@ -7,7 +7,7 @@ import type { Comparison, Difference, State } from './comparison.ts';
 /** A scenario that keeps control for this long while the watch is held back is waiting for the operator. */
 const WAIT_MS = 500;
 
-export class Span {
+export class MultiStepFault {
   /** How the steps that the operator has not seen change the objects in the fault-free run. Undefined until it has missed one. */
   skipped: readonly Difference[] | undefined;
   /** Whether the scenario has thrown for want of a step's results. That is no failure. */
