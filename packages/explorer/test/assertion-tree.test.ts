@@ -35,6 +35,18 @@ await t.test('an assertion tree projects, iterates and binds', async (t) => {
     t.strictSame(failedPaths(tree), paths, JSON.stringify(tree));
 });
 
+await t.test('a map has no inherited fields', async (t) => {
+  for (const expression of [
+    'labels.constructor',
+    'valueOf',
+    'labels.__proto__',
+    'let $a = labels in $a.toString',
+    'map(&constructor, ports)[0]',
+  ])
+    t.equal(compile(expression)(object, bindings), null, expression);
+  t.equal(compile('constructor')({ constructor: 'own' }, bindings), 'own');
+});
+
 await t.test('values of different types are an error, and not a mismatch', async (t) => {
   for (const tree of [{ size: '2' }, { size: [] }, { size: { a: 1 } }, { '~.empty': 1 }, { empty: '($part)' }])
     t.throws(() => failedPaths(tree), { message: /cannot be compared with/u }, JSON.stringify(tree));

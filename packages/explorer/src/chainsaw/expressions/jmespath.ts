@@ -28,9 +28,21 @@ function substitute(node: Node, bindings: Bindings): Node {
   return mapChildren(node, (child) => substitute(child, child === node.expression ? inner : bindings));
 }
 
+/** The library exports only an instance, whose functions are global. It also finds `constructor` and the like in every map. */
+class Interpreter extends (TreeInterpreter.constructor as new () => typeof TreeInterpreter) {
+  override visit(...[node, value]: Parameters<typeof TreeInterpreter.visit>): ReturnType<typeof TreeInterpreter.visit> {
+    const isAbsent = node.type === 'Field' && isJsonObject(value) && !Object.hasOwn(value, node.name);
+    return isAbsent ? null : super.visit(node, value);
+  }
+
+  /** `let` continues with another instance. */
+  override withScope(...args: Parameters<typeof TreeInterpreter.withScope>): Interpreter {
+    return Object.setPrototypeOf(super.withScope(...args), Interpreter.prototype) as Interpreter;
+  }
+}
+
 export class JmesPath {
-  /** The library exports only an instance, whose functions are global. */
-  readonly #interpreter = new (TreeInterpreter.constructor as new () => typeof TreeInterpreter)();
+  readonly #interpreter = new Interpreter();
   readonly #functions: ReadonlySet<string>;
 
   constructor(env: Variables) {
