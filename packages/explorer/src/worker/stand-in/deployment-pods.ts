@@ -4,6 +4,7 @@ import {
   derivedName,
   endpointSlices,
   formatLabelSelector,
+  imageReferenceProblem,
   isBeingDeleted,
   isConditionTrue,
   keyOf,
@@ -27,6 +28,7 @@ import { describeEvents } from '@naru/testing-core/worker';
 import { callingResources, clientConfigsOf } from '../client-configs.ts';
 
 const HTTPS_PORT = 443;
+const VALID_IMAGE = 'naru.dev/stand-in';
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 /** @throws ClusterError */
@@ -66,6 +68,20 @@ export class DeploymentPods {
         `the Deployment ${reference} is ambiguous; use one of ${[found, ...others].map(keyOf).join(', ')}`,
       );
     return new DeploymentPods(client, found);
+  }
+
+  /** No image is needed, but a kubelet refuses a name such as `ko://…`, which a checkout's manifests may have. */
+  async replacePlaceholderImages(): Promise<void> {
+    const replace = (all: readonly Container[] = []): object[] | undefined => {
+      const invalid = all.filter(({ image = '' }) => imageReferenceProblem(image) !== undefined);
+      return invalid.length === 0 ? undefined : invalid.map(({ name }) => ({ name, image: VALID_IMAGE }));
+    };
+    for (const { metadata, spec } of await this.#all()) {
+      const [containers, initContainers] = [replace(spec?.containers), replace(spec?.initContainers)];
+      if ((containers ?? initContainers) === undefined) continue;
+      const patch = { spec: { containers, initContainers } };
+      await unlessGone(this.#client.patch(pods, metadata.name, 'strategic', patch, { namespace: this.namespace }));
+    }
   }
 
   /** The pods that run and are not being deleted, newest first. */

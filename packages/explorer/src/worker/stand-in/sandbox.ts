@@ -1,19 +1,35 @@
 import { existsSync, mkdirSync, mkdtempSync, realpathSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join, posix, resolve } from 'node:path';
 import { messageOf } from '@naru/component/message-of';
 import type { ContainerLaunch, VolumeMountPoint } from '@naru/kubelet';
 import { isWithin, removeTree } from '@naru/node';
 import type { StandInProcess, StandInSpec } from '../../launcher.ts';
 import { windowsVariable } from '../../windows-command.ts';
 import { Namespaces } from './namespaces.ts';
-import { realPathOf, type Bind } from './root-tree.ts';
+import { isDirectory, realPathOf, type Bind } from './root-tree.ts';
 
 const SERVICE_ACCOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
 interface Launch extends ContainerLaunch {
   /** Replaces the contents of /etc/hosts. */
   readonly hostsFile: string | undefined;
+  readonly workingDir: string | undefined;
+}
+
+/** Replaces each variable's value and each argument, or in `--flag=VALUE` the value. */
+function mapValues(
+  { args, env }: ContainerLaunch,
+  map: (value: string) => string,
+): Pick<ContainerLaunch, 'args' | 'env'> {
+  const mapWord = (word: string): string => {
+    const [flag = ''] = /^-[^=]*=/u.exec(word) ?? [];
+    return flag + map(word.slice(flag.length));
+  };
+  return {
+    args: args.map(mapWord),
+    env: Object.fromEntries(Object.entries(env).map(([name, value]) => [name, mapWord(value)])),
+  };
 }
 
 /** The files and the command line of a stand-in, in namespaces if the host has them. */
@@ -50,18 +66,19 @@ export class Sandbox implements AsyncDisposable {
   /** Call it before each start, when the volumes have been written. @param warn gets what the process will not find */
   async prepare(
     { command, cwd, env: given }: StandInSpec,
-    { kubeconfig, ...launch }: Launch & { readonly kubeconfig: string },
+    { kubeconfig, ...container }: Launch & { readonly kubeconfig: string },
     warn: (warning: string) => void,
   ): Promise<StandInProcess> {
     const KUBECONFIG = join(this.#directory, 'kubeconfig');
     writeFileSync(KUBECONFIG, kubeconfig, { mode: 0o600 });
-    for (const { volume, source, mountPath, isProjected } of launch.mounts) {
+    for (const { volume, source, mountPath, isProjected } of container.mounts) {
       if (!existsSync(join(this.volumes, source))) mkdirSync(join(this.volumes, source), { recursive: true });
       if (!isProjected && volume.emptyDir === undefined)
         warn(
           `the operator finds an empty directory at ${mountPath}: the type of the volume ${volume.name} is not supported`,
         );
     }
+    const launch = this.#withAbsolutePaths(container, warn);
     const { args, env, wrapper } =
       this.namespaces === undefined
         ? this.#withoutMounts(launch, warn)
@@ -98,6 +115,35 @@ export class Sandbox implements AsyncDisposable {
     return join(this.#directory, 'volumes', source);
   }
 
+  /** Where a path of the container is on the host. Undefined if it is in no volume. */
+  #copyOf(path: string, mounts: Launch['mounts']): string | undefined {
+    const [mount] = mounts
+      .filter(({ mountPath }) => isWithin(path, mountPath))
+      .toSorted((a, b) => b.mountPath.length - a.mountPath.length);
+    return mount && this.#pathOf(mount.source) + path.slice(mount.mountPath.length);
+  }
+
+  /** The command starts in the caller's directory, on which its own words rely, so relative paths into volumes become absolute. */
+  #withAbsolutePaths(launch: Launch, warn: (warning: string) => void): Launch {
+    const { mounts, workingDir = '/' } = launch;
+    const absolute = mapValues(launch, (value) => {
+      const path = posix.resolve('/', workingDir, value);
+      const copy = value.startsWith('/') ? undefined : this.#copyOf(path, mounts);
+      // A plain word may be a subcommand that happens to be the name of a mounted directory.
+      const isPath = copy !== undefined && existsSync(copy) && (value.includes('/') || isDirectory(copy) === false);
+      return isPath ? path : value;
+    });
+    if (
+      launch.workingDir !== undefined &&
+      workingDir !== '/' &&
+      mounts.some(({ mountPath }) => isWithin(mountPath, workingDir))
+    )
+      warn(
+        `the operator does not start in its workingDir ${workingDir}; it finds a volume there by a relative path only if an argument or a variable names the file`,
+      );
+    return { ...launch, ...absolute };
+  }
+
   /** No volume may hide the files that the command needs. */
   #mountsOf(
     { mounts, hostsFile }: Launch,
@@ -124,15 +170,11 @@ export class Sandbox implements AsyncDisposable {
 
   /** Arguments and variables that name a path in a volume get the path of its copy. */
   #withoutMounts(
-    { mounts, args, env }: ContainerLaunch,
+    launch: ContainerLaunch,
     warn: (warning: string) => void,
   ): { readonly wrapper: readonly string[]; readonly args: readonly string[]; readonly env: StandInProcess['env'] } {
-    const innermostFirst = mounts.toSorted((a, b) => b.mountPath.length - a.mountPath.length);
-    const relocate = (word: string): string => {
-      const [, flag = '', path = ''] = /^(-[^=]*=)?(\/.*)$/su.exec(word) ?? [];
-      const mount = innermostFirst.find(({ mountPath }) => path !== '' && isWithin(path, mountPath));
-      return mount === undefined ? word : flag + this.#pathOf(mount.source) + path.slice(mount.mountPath.length);
-    };
+    const { mounts } = launch;
+    const { args, env } = mapValues(launch, (value) => (value.startsWith('/') && this.#copyOf(value, mounts)) || value);
     const describe = ({ mountPath, volume }: VolumeMountPoint): string =>
       mountPath === SERVICE_ACCOUNT_PATH
         ? `${mountPath} (in-cluster configuration, and the namespace file that leader election reads by default)`
@@ -148,9 +190,9 @@ export class Sandbox implements AsyncDisposable {
       warn("the operator runs without its container's --leader-elect, since it would not find the namespace file");
     return {
       wrapper: [],
-      args: kept.map(relocate),
+      args: kept,
       env: {
-        ...Object.fromEntries(Object.entries(env).map(([name, value]) => [name, relocate(value)])),
+        ...env,
         // Many clients prefer the in-cluster configuration if these are set.
         KUBERNETES_SERVICE_HOST: undefined,
         KUBERNETES_SERVICE_PORT: undefined,

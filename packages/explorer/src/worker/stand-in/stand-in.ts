@@ -103,6 +103,8 @@ export class StandIn implements AsyncDisposable {
     const { context, cluster, spec, timeoutMs } = options;
     const pods = await DeploymentPods.find(context.client, spec.deployment);
     await cluster.settle({ timeout: timeoutMs });
+    await pods.replacePlaceholderImages();
+    await cluster.settle({ timeout: timeoutMs });
     const [pod] = await pods.running();
     if (pod === undefined) throw await pods.notRunning();
     const container = containerOf(pod, spec.container);
@@ -195,7 +197,11 @@ export class StandIn implements AsyncDisposable {
         written: writtenLeases(),
       });
     if (!isRestart) await release();
-    const files = { kubeconfig: listener.kubeconfig, hostsFile: this.#relay.hostsFile };
+    const files = {
+      kubeconfig: listener.kubeconfig,
+      hostsFile: this.#relay.hostsFile,
+      workingDir: this.#spec.workingDir,
+    };
     const prepared = await this.#sandbox.prepare(spec, { ...launch, ...files }, (each) => this.#warnings.add(each));
     const follower = this.#follow();
     const process = new PodProcess({
