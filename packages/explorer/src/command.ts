@@ -5,3 +5,4 @@ export { exitStatusOf, jsonReport, junitReport, type TestResult } from './suite/
 export { runSuite, type SuiteOptions } from './suite/run-suite.ts';
 export { checkFault, faultTypes } from './worker/faults/fault.ts';
 export { OUTSIDE_SERVICE_SYNTAX, parseOutsideService } from './outside-service.ts';
+export { KUSTOMIZATION_FILES } from './test-files/paths.ts';

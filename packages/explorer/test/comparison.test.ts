@@ -277,3 +277,30 @@ await t.test('a kind that the operator writes only after a fault keeps its usual
     { text: 'Pod/a was deleted 2 times instead of once' },
   ]);
 });
+
+await t.test(
+  'a list in a string whose order varies without faults may have any order, in any object of its kind',
+  async (t) => {
+    const hosts = (a: string, b: string): State =>
+      state([object('Secret/a', { hosts: a }), object('Secret/b', { hosts: b })]);
+    const faultFree = [hosts('x,y', 'v,w'), hosts('y,x', 'v,w')] as const;
+    t.strictSame(compare(faultFree, hosts('x,y', 'w,v')), []);
+    t.strictSame(compare(faultFree, hosts('x,z', 'v,w')), ['Secret/a:hosts is "x,z" instead of "y,x"']);
+    t.equal(compare([faultFree[0]], hosts('y,x', 'v,w')).length, 1, 'otherwise the order counts');
+  },
+);
+
+await t.test('an error condition counts only while it holds', async (t) => {
+  const having = (...conditions: readonly object[]): State => one('Ferry/a', { status: { conditions } });
+  t.strictSame(compare([having()], having({ type: 'Failed', status: 'False', message: 'a conflict' })), []);
+  t.strictSame(
+    compare([having({ type: 'Failed', status: 'False' })], having({ type: 'Failed', status: 'True' })).length > 0,
+    true,
+  );
+  t.strictSame(compare([having()], having({ type: 'Ready', status: 'False' })).length > 0, true);
+});
+
+await t.test("a name with a UID, as a claim's volume has, varies from the first run on", async (t) => {
+  const volume = (digit: string): State => one(`PersistentVolume/pvc-${digit.repeat(8)}-0000-0000-0000-000000000000`);
+  t.strictSame(compare([volume('a')], volume('b')), []);
+});

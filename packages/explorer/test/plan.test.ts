@@ -1,6 +1,6 @@
 import t from '@naru/testkit/tap';
 import type { Fault } from '@naru/testing-core';
-import { Schedule, type Budget, type Outcome } from '../src/explore/schedule.ts';
+import { Schedule, type Budget, type Outcome, type Trial } from '../src/explore/schedule.ts';
 import { planTrials, writeAfter, type PlanOptions } from '../src/worker/explore/plan.ts';
 import { faultTypes, isFailedStart, matches, type Call } from '../src/worker/faults/fault.ts';
 
@@ -24,7 +24,9 @@ const calls = [
 const isStable = (name: string): boolean => ['one', 'two'].includes(name);
 const planOf = (options: Partial<PlanOptions> = {}): ReturnType<typeof planTrials> =>
   planTrials({ calls, isStable, types: faultTypes, seed: 0, ...options });
-const plan = (options: Partial<PlanOptions> = {}): readonly Fault[] => planOf(options).faults;
+const faultsOf = ({ trials }: ReturnType<typeof planTrials>, wanted = 'new'): Fault[] =>
+  trials.flatMap(({ fault, priority }) => (priority === wanted ? fault : []));
+const plan = (options: Partial<PlanOptions> = {}): readonly Fault[] => faultsOf(planOf(options));
 
 /** For each planned fault, the index of the call that triggers it. */
 function triggersOf(given: readonly Call[], types: PlanOptions['types']): string[] {
@@ -35,34 +37,65 @@ function triggersOf(given: readonly Call[], types: PlanOptions['types']): string
   });
 }
 
+const indexesOf = (type: Fault['type'], given: readonly Call[]): number[] =>
+  triggersOf(given, [type])
+    .filter((each) => !/ 4\d\d$/u.test(each))
+    .map((each) => Number.parseInt(each, 10))
+    .toSorted((a, b) => a - b);
+
 await t.test('each fault that a call can suffer is planned once, and is triggered by that call', async (t) => {
   const writes = [2, 3, 4, 7, 8].flatMap((i) =>
     [500, 'lose-response', 'restart', 'pause'].map((each) => `${i} ${each}`),
   );
-  const others = ['0 fail-read', '1 lag-watch', '1 expire-watch', '2 429', '3 409'];
+  const others = ['0 fail-read', '1 lag-watch', '1 expire-watch', '7 429', '3 409'];
   t.strictSame(triggersOf(calls, faultTypes).toSorted(), [...writes, ...others].toSorted());
 });
 
-await t.test('writes that change nothing, and overwritten status updates, are merged', async (t) => {
-  const status = call(1, 'patch', 'Ferry/one/status', update);
-  const idle = [1, 2].map((step) => call(step, 'patch', 'Service/one'));
-  const given = [
-    call(1, 'patch', 'Secret/one', create),
-    call(1, 'patch', 'Secret/one'),
-    status,
-    { ...status },
-    { ...status },
-    ...idle,
-  ];
+await t.test('two requests are one trial only if the operator has changed nothing between them', async (t) => {
+  const read = (): Call => call(1, 'get', 'ConfigMap/one', { outcome: '200' });
+  const idle = (): Call => call(1, 'patch', 'Service/one');
+  const status = (): Call => call(1, 'patch', 'Ferry/one/status', update);
+  const given = [read(), idle(), read(), idle(), status(), status(), status(), read(), idle(), read()];
+  t.strictSame(indexesOf('fail-read', given), [0, 7]);
+  t.strictSame(indexesOf('lose-response', given), [1, 4, 5, 6, 8]);
+  t.strictSame(indexesOf('restart', given), [1, 4, 5, 6], 'a restart depends only on the objects');
   t.strictSame(
-    triggersOf(given, ['lose-response']).toSorted(),
-    [0, 2, 4, 5].map((i) => `${i} lose-response`),
+    planOf({ calls: given, types: ['fail-read'] }).trials.map(
+      ({ fault, priority }) => `${fault.occurrence} ${priority}`,
+    ),
+    ['1 new', '3 new', '2 merged', '4 merged'],
   );
+});
+
+await t.test(
+  "a fault is covered by the same one in another scenario, whatever that one's names and steps",
+  async (t) => {
+    const scenario = (name: string, step: number, verb: string, children: readonly string[]): Partial<PlanOptions> => ({
+      calls: [
+        call(step, verb, `Ferry/${name}`),
+        ...children.map((each) => call(step, 'create', `Secret/${name}-${each}`, create)),
+      ],
+      isStable: () => true,
+      types: ['restart'],
+    });
+    const covered = planOf(scenario('one', 1, 'ADDED', ['key'])).trials.map(({ signature }) => signature);
+    const orderOf = (options: Partial<PlanOptions>): string[] =>
+      planOf({ ...options, covered }).trials.map(({ fault, priority }) => `${fault.target} ${priority}`);
+    t.strictSame(orderOf(scenario('two', 3, 'ADDED', ['key', 'tls'])), [
+      'Secret/two-tls new',
+      'Secret/two-key covered',
+    ]);
+    t.strictSame(orderOf(scenario('one', 1, 'MODIFIED', ['key'])), ['Secret/one-key new'], 'another cause');
+  },
+);
+
+await t.test('the types of fault take turns, even if one has many promising trials', async (t) => {
+  const creates = ['Secret', 'Service', 'Pod'].map((kind) => call(1, 'create', `${kind}/one`, create));
+  const given = [...creates, call(1, 'get', 'Ferry/one'), call(1, 'MODIFIED', 'Ferry/one')];
   t.strictSame(
-    triggersOf(given, ['restart']).toSorted(),
-    [0, 2, 3, 4, 5].map((i) => `${i} restart`),
+    plan({ calls: given, types: ['pause', 'lag-watch', 'fail-read', 'restart'] }).map(({ type }) => type),
+    ['restart', 'fail-read', 'lag-watch', 'pause', 'restart', 'pause', 'restart', 'pause'],
   );
-  t.equal(planOf({ calls: given, types: ['restart'] }).merged, 2);
 });
 
 await t.test('a read fails once for each result in a step, and discovery never does', async (t) => {
@@ -73,11 +106,6 @@ await t.test('a read fails once for each result in a step, and discovery never d
 
 const listOf = (objects: string, revision: number, more: Partial<Call> = {}): Call =>
   call(1, 'list', 'Secret', { outcome: '200', answer: { objects, revision }, ...more });
-const indexesOf = (type: Fault['type'], given: readonly Call[]): number[] =>
-  triggersOf(given, [type])
-    .filter((each) => !/ 4\d\d$/u.test(each))
-    .map((each) => Number.parseInt(each, 10))
-    .toSorted((a, b) => a - b);
 
 await t.test('a read fails again when its answer has changed, a bounded number of times', async (t) => {
   const versions = [1, 1, 2, 3, 3].map((revision) => listOf('a', revision));
@@ -93,14 +121,14 @@ await t.test("of the lists at the operator's start, only those of informers are 
   t.strictSame(indexesOf('fail-read', [...informers, call(0, 'list', 'Pod'), call(0, 'list', 'Secret')]), [0, 4, 5]);
 });
 
-await t.test('a write that changes nothing is refused if its answer is new, unless that is a conflict', async (t) => {
+await t.test('a write that changes nothing is refused again only for a new answer or after a change', async (t) => {
   const given = [
     call(1, 'create', 'Secret/one', { ...create, outcome: '201' }),
-    ...[1, 2].map((step) => call(step, 'create', 'Secret/one', { outcome: '409' })),
+    ...[1, 1].map((step) => call(step, 'create', 'Secret/one', { outcome: '409' })),
     call(2, 'update', 'Ferry/one', { ...update, isConditional: true, outcome: '200' }),
-    ...['409', '200'].map((outcome) => call(2, 'update', 'Ferry/one', { isConditional: true, outcome })),
+    ...['409', '200', '200'].map((outcome) => call(2, 'update', 'Ferry/one', { isConditional: true, outcome })),
   ];
-  t.strictSame(indexesOf('refuse', given), [0, 1, 3]);
+  t.strictSame(indexesOf('refuse', given), [0, 1, 3, 4, 5]);
 });
 
 await t.test("a watch lags from the operator's first and last write of an object", async (t) => {
@@ -195,9 +223,9 @@ await t.test('targets and shards divide the plan, and the rest is reported', asy
   );
   const shards = [1, 2, 3].map((index) => planOf({ shard: `${index}/3`, seed: index }));
   const sorted = (faults: readonly Fault[]): string[] => faults.map((each) => JSON.stringify(each)).toSorted();
-  t.strictSame(sorted(shards.flatMap(({ faults }) => faults)), sorted(plan()));
-  for (const { faults, omitted } of shards)
-    t.strictSame([faults.length > 0, faults.length + omitted.length], [true, plan().length]);
+  t.strictSame(sorted(shards.flatMap((each) => faultsOf(each))), sorted(plan()));
+  for (const each of shards)
+    t.strictSame([faultsOf(each).length > 0, faultsOf(each).length + each.omitted.length], [true, plan().length]);
 });
 
 await t.test('a failed request excuses an exit only during the start', async (t) => {
@@ -223,8 +251,10 @@ function runAll(
   faults: readonly Fault[],
   outcomesOf: (run: readonly number[]) => readonly Outcome[] = (run) => run.map(() => ({ type: 'passed' })),
   budget: Budget = {},
+  priorities: readonly Trial['priority'][] = [],
 ): { readonly runs: string[] } & ReturnType<Schedule['results']> {
-  const schedule = new Schedule(faults, budget, 0);
+  const trials = faults.map((fault, i) => ({ fault, priority: priorities[i] ?? 'new', signature: `s${i}` }));
+  const schedule = new Schedule(trials, budget, 0);
   const runs: string[] = [];
   while (!schedule.isFinished && runs.length < 20) {
     const taken = schedule.take();
@@ -280,3 +310,31 @@ await t.test('a fault that is not triggered is tried three times, and the budget
       notReached: [{ reason: 'budget', replay: faults[1] }],
     });
 });
+
+await t.test('merged faults fill what is left of a budget, and are counted otherwise', async (t) => {
+  const faults = [at(1, 'restart'), at(2, 'pause'), at(3, 'pause'), at(3, 'refuse')];
+  const resultsOf = (budget: Budget): unknown[] => {
+    const { runs, merged, notReached, limit } = runAll(faults, undefined, budget, [
+      'new',
+      'covered',
+      'merged',
+      'merged',
+    ]);
+    return [runs.join(' '), merged, notReached.length, limit];
+  };
+  t.strictSame(resultsOf({}), ['0 1', 2, 0, undefined]);
+  t.strictSame(resultsOf({ timeMs: 100 }), ['0 1 2 3', 0, 0, undefined]);
+  t.strictSame(resultsOf({ trials: 3 }), ['0 1 2', 1, 0, undefined]);
+  const series = { covered: [], newMs: 100, restMs: 0 };
+  t.strictSame(resultsOf({ timeMs: 100, series }), ['0', 2, 1, 'time'], 'a series hands its time to the next scenario');
+});
+
+await t.test(
+  'a scenario in a series gets time for trials even if its runs without faults outlast its share',
+  async (t) => {
+    const trials = [{ fault: at(1, 'restart'), priority: 'new', signature: '' } as const];
+    const series = { covered: [], newMs: 10, restMs: 0 };
+    t.equal(new Schedule(trials, { timeMs: 100, series }, 20).take().length, 1);
+    t.equal(new Schedule(trials, { timeMs: 15, series }, 20).take().length, 0, "but not beyond the suite's end");
+  },
+);

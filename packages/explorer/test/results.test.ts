@@ -36,6 +36,7 @@ await t.test('the JUnit report has a case for each trial of its shard, and escap
     notTried: '2 faults',
     missedScenario: false,
     merged: 0,
+    covered: [],
     warnings: [],
     inapplicable: [],
     ignored: [],
@@ -74,7 +75,7 @@ Not tried: 2 faults.</system-out>
 });
 
 await t.test('one line says what was not tried, and names the flag that would try it', async (t) => {
-  const none = { passed: [], failures: [], unconfirmed: [], notReached: [], inapplicable: [] };
+  const none = { passed: [], failures: [], unconfirmed: [], notReached: [], inapplicable: [], merged: 0 };
   t.equal(describeNotTried(none, { patience: 1 }), '');
   const reasons = ['budget', 'budget', 'targets', 'shard', 'not triggered'] as const;
   const line = describeNotTried(
@@ -84,6 +85,7 @@ await t.test('one line says what was not tried, and names the flag that would tr
       notReached: reasons.map((reason) => ({ reason, replay: { type: 'pause' } })),
       inapplicable: ['stale-list'],
       limit: 'failures',
+      merged: 3,
     },
     {
       faults: ['refuse', 'lose-response', 'restart', 'pause', 'fail-read', 'stale-list'],
@@ -96,6 +98,7 @@ await t.test('one line says what was not tried, and names the flag that would tr
     '1 fault at other objects (--target)',
     '1 fault in other shards (--shard)',
     '1 fault not triggered',
+    '3 faults merged with others (--budget DURATION)',
     'lag-watch, expire-watch (--faults)',
     'stale-list (applicable to no request)',
     'waiting for late damage in every trial (--patience)',

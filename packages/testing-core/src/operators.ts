@@ -145,9 +145,13 @@ type GlobalAbortSignal = typeof globalThis extends { AbortSignal: { prototype: i
 export interface ExploreSubject extends Pick<RunOperatorOptions, 'operator'> {
   /**
    * Changes the cluster. Each `cluster.settle()` in it waits for the operator, and compares the objects with the fault-free run.
-   * `signal` is aborted when the run has failed.
+   * `signal` is aborted when the run has failed. `sleep` waits in real time, and in a trial only until the objects match those
+   * after the same sleep without faults.
    */
-  readonly scenario: (run: { readonly signal: GlobalAbortSignal }) => unknown;
+  readonly scenario: (run: {
+    readonly signal: GlobalAbortSignal;
+    readonly sleep: (duration: number | string) => Promise<void>;
+  }) => unknown;
   /** Runs after the scenario, and throws if the result is wrong. */
   readonly invariant?: (() => unknown) | undefined;
 }
@@ -174,7 +178,7 @@ export interface ExploreSettings extends Omit<RunOperatorOptions, 'operator'> {
   readonly seed?: number | undefined;
   /**
    * The operator counts as finished when it has made no progress for this long. It must exceed its retry delays. If it is set, every
-   * trial also waits this long for late damage. Default: 3 s, and only trials with a new kind of ending wait.
+   * trial also waits this long for late damage. Default: 3 s, and a trial waits only if its last request is of a new kind.
    */
   readonly patience?: number | string | undefined;
   /** Runs only this trial: the `replay` of a failure. It overrides `faults`, `targets`, `shard`, `parallel` and `seed`. */
@@ -182,6 +186,17 @@ export interface ExploreSettings extends Omit<RunOperatorOptions, 'operator'> {
   /** What the report calls the scenario's steps, in order, and the options in its advice. For a tool on top of `explore`. */
   readonly names?:
     | { readonly steps?: readonly string[]; readonly options?: Readonly<Record<string, string>> }
+    | undefined;
+  /** For a tool that explores several scenarios within one `budget.time`. */
+  readonly series?:
+    | {
+        /** The `covered` of the earlier reports. Equal faults are tried after the others. */
+        readonly covered: readonly string[];
+        /** After this time no new fault is tried. It is extended to three times that of the runs without faults. */
+        readonly newMs: number;
+        /** After this time no covered or merged fault is tried. */
+        readonly restMs: number;
+      }
     | undefined;
 }
 
@@ -224,10 +239,12 @@ export interface ExploreReport {
   readonly limit?: 'trials' | 'time' | 'failures';
   /** What was not tried, and which option would try it, in one line. Empty if there is nothing. */
   readonly notTried: string;
-  /** Whether no request or event of the operator concerned any object that the scenario changed. A warning says so too. */
+  /** Whether no request of the operator concerned any object that the scenario changed. A warning says so too. */
   readonly missedScenario: boolean;
-  /** The number of faults that are not in the plan, because an equivalent one is. */
+  /** The number of faults that were not tried, because the plan has an equivalent one. They fill what is left of a `budget`. */
   readonly merged: number;
+  /** Describes each fault that was tried, without the names and step numbers of this scenario. See the option `series`. */
+  readonly covered: string[];
   /** Signs that the operator is not healthy even without faults. Failures may then be false alarms. */
   readonly warnings: string[];
   /** The types of fault that no request or event of the operator can suffer. */

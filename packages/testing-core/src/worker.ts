@@ -6,10 +6,19 @@ export {
   type CallContext,
   type PendingWait,
   type ProcessControl,
+  type ScenarioHooks,
   type WorkerOptions,
 } from './worker/backend.ts';
 export { describeEvents } from './worker/describe-events.ts';
 export { Discovery } from './worker/discovery.ts';
 export { kubeconfigFor, userOf, webhookCertificate } from './worker/identities.ts';
-export { decodeDocuments, isBlank, readManifests, type Manifest, type ManifestSource } from './worker/manifests.ts';
+export {
+  decodeDocuments,
+  isBlank,
+  MANIFEST_FILE,
+  objectsOf,
+  readManifests,
+  type Manifest,
+  type ManifestSource,
+} from './worker/manifests.ts';
 export { timeoutMsOf, timeoutRule } from './worker/timeout-option.ts';

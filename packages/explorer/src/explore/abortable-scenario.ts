@@ -1,12 +1,16 @@
 import { ClusterError, type ExploreSubject } from '@naru/testing-core';
 
+type Sleep = (duration: number | string) => Promise<void>;
+
 /** Gives each call of the user's scenario its own signal, which cannot be sent from the worker's thread. */
 export class AbortableScenario implements Disposable {
   readonly #scenario: ExploreSubject['scenario'];
+  readonly #sleep: Sleep;
   #latest = new AbortController();
   #isRunning = false;
 
-  constructor(scenario: ExploreSubject['scenario']) {
+  constructor(scenario: ExploreSubject['scenario'], sleep: Sleep) {
+    this.#sleep = sleep;
     this.#scenario = scenario;
   }
 
@@ -14,7 +18,7 @@ export class AbortableScenario implements Disposable {
     this.#latest = new AbortController();
     this.#isRunning = true;
     try {
-      await this.#scenario({ signal: this.#latest.signal });
+      await this.#scenario({ signal: this.#latest.signal, sleep: this.#sleep });
     } finally {
       this.#isRunning = false;
     }

@@ -70,7 +70,9 @@ async function begin(
     for (const file of outputFiles.keys()) rmSync(file, { force: true });
     forgetOutputFiles();
   });
-  const abortable = cleanups.use(new AbortableScenario(scenario));
+  const abortable = cleanups.use(
+    new AbortableScenario(scenario, async (duration) => await connection.call('sleepInScenario', duration)),
+  );
   const callbacks = {
     control: connection.register(control),
     scenario: connection.register(async () => await abortable.run()),
@@ -139,6 +141,7 @@ export async function explore(
     patience: checkedLater,
     replay: checkedLater,
     names: checkedLater,
+    series: checkedLater,
   });
   const { operator, scenario, invariant, onProgress, parallel, ...shared } = options;
   checkParallel(parallel);
@@ -159,6 +162,7 @@ export async function explore(
       if (faults.length === 0) await once(events, 'change');
       else {
         const result = await runner.run(faults);
+        for (const each of result.ignored ?? []) ignored.add(each);
         const progress = schedule.finish(faults, result);
         events.emit('change');
         for (const each of progress) await report(each, result.elapsedMs);
@@ -168,8 +172,8 @@ export async function explore(
 
   async function lead(cleanups: AsyncDisposableStack): Promise<Learned> {
     const runner = await begin(connection, { operator, scenario, invariant }, shared, cleanups);
-    const { faults, budget, elapsedMs, warnings } = runner.learned;
-    const schedule = new Schedule(faults, budget, elapsedMs);
+    const { trials, budget, elapsedMs, warnings } = runner.learned;
+    const schedule = new Schedule(trials, budget, elapsedMs);
     await report({ ...schedule.progress, ...(warnings.length > 0 && { warnings }) }, elapsedMs);
     planned.resolve(schedule);
     await work(runner);
@@ -198,17 +202,17 @@ export async function explore(
   );
   if (learned === undefined || errors.length > 0) throw errors[0];
   const { notReached, ...outcomes } = (await planned.promise).results();
-  const { faults, omitted, inapplicable, merged, warnings, missedScenario } = learned;
+  const { trials, omitted, inapplicable, warnings, missedScenario } = learned;
   const coverage = { ...outcomes, notReached: [...notReached, ...omitted], inapplicable };
   const results = {
     ...coverage,
     notTried: describeNotTried(coverage, shared),
     missedScenario,
-    merged,
     warnings,
     ignored: [...ignored].toSorted(),
   };
   if (onProgress === undefined) print(describeTotals(results).join('\n'));
-  const ok = results.failures.length === 0 && (results.trials > 0 || faults.length === 0);
+  const ok =
+    results.failures.length === 0 && (results.trials > 0 || trials.every(({ priority }) => priority === 'merged'));
   return { ok, summary: summaryOf(results), ...results };
 }

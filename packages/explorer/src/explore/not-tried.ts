@@ -3,13 +3,18 @@ import type { ExploreReport, ExploreSettings } from '@naru/testing-core';
 import { optionName } from '../names.ts';
 import { faultTypes } from '../worker/faults/fault.ts';
 
-type Results = Pick<ExploreReport, 'passed' | 'failures' | 'unconfirmed' | 'notReached' | 'inapplicable' | 'limit'>;
+type Results = Pick<
+  ExploreReport,
+  'passed' | 'failures' | 'unconfirmed' | 'notReached' | 'inapplicable' | 'limit' | 'merged'
+>;
 
 const limits = { time: 'the time limit', trials: 'the trial limit', failures: 'the failure limit' } as const;
 
+const faultsOf = (count: number): string => `${count} ${count === 1 ? 'fault' : 'faults'}`;
+
 export function describeNotTried(results: Results, { faults, patience, replay, names }: ExploreSettings): string {
   if (replay !== undefined) return '';
-  const { passed, failures, unconfirmed, notReached, inapplicable, limit } = results;
+  const { passed, failures, unconfirmed, notReached, inapplicable, limit, merged } = results;
   const option = (name: string): string => `(${optionName(name, names)})`;
   const reasons = {
     budget:
@@ -20,13 +25,14 @@ export function describeNotTried(results: Results, { faults, patience, replay, n
   };
   const counts = Array.from(
     Map.groupBy(notReached, ({ reason }) => reason),
-    ([reason, { length }]) => `${length} ${length === 1 ? 'fault' : 'faults'} ${reasons[reason]}`,
+    ([reason, { length }]) => `${faultsOf(length)} ${reasons[reason]}`,
   );
   const tried = [...passed, ...[...failures, ...unconfirmed].map((each) => each.replay)];
   const unselected = faultTypes.filter((each) => faults?.includes(each) === false);
   return [
     tried.length > 0 && tried.every(({ step }) => step === 0) && "any fault after the operator's start",
     ...counts,
+    merged > 0 && `${faultsOf(merged)} merged with others ${option('budget.time')}`,
     unselected.length > 0 && `${unselected.join(', ')} ${option('faults')}`,
     inapplicable.length > 0 && `${inapplicable.join(', ')} (applicable to no request)`,
     patience === undefined && `waiting for late damage in every trial ${option('patience')}`,

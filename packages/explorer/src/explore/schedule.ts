@@ -3,11 +3,25 @@
  * objects match the fault-free run again, so the next fault starts from the same objects as it would alone, without repeating the
  * restore, the operator's start and the earlier steps.
  */
-import type { ExploreFailure, ExploreProgress, ExploreReport, Fault } from '@naru/testing-core';
+import type { ExploreFailure, ExploreProgress, ExploreReport, ExploreSettings, Fault } from '@naru/testing-core';
 
+export const DEFAULT_PATIENCE_MS = 3000;
 const DEFAULT_FAILURES = 3;
 /** How often a fault is tried until it counts as not triggered. */
 const ATTEMPTS_MAX = 3;
+
+/** A scenario in a series gets at least this multiple of the time of its runs without faults, or those would be wasted. */
+const SHARE_FACTOR_MIN = 3;
+
+/** A `covered` fault equals one that an earlier scenario has tried, and a `merged` one is equivalent to another of this plan. */
+export const priorities = ['new', 'covered', 'merged'] as const;
+
+export interface Trial {
+  readonly fault: Fault;
+  readonly priority: (typeof priorities)[number];
+  /** Equal faults of different scenarios share it. */
+  readonly signature: string;
+}
 
 export type Outcome =
   | { readonly type: 'passed' }
@@ -21,14 +35,19 @@ export interface RunResult {
   readonly outcomes: readonly Outcome[];
   /** Whether the user's function is still running, so that no other run may follow. */
   readonly isAbandoned: boolean;
+  /** The fields that are not compared. A run may find further ones before its fault. */
+  readonly ignored?: readonly string[];
   /** The real time since the exploration began. The caller's thread may have a fake clock. */
   readonly elapsedMs: number;
 }
+
+export type Series = NonNullable<ExploreSettings['series']>;
 
 export interface Budget {
   readonly trials?: number | undefined;
   readonly failures?: number | undefined;
   readonly timeMs?: number | undefined;
+  readonly series?: Series | undefined;
 }
 
 const restarts = ({ type }: Fault): boolean => type === 'restart' || type === 'stale-list';
@@ -42,12 +61,15 @@ function canFollow(earlier: Fault, later: Fault): boolean {
 
 /** Whether two faults would probably find the same bug. */
 const isSimilar = (a: Fault, b: Fault): boolean =>
-  a.step === b.step &&
-  (a.restartStep === undefined ? a.verb === b.verb && a.target === b.target : a.restartStep === b.restartStep);
+  a.step === b.step && (a.type === 'stale-list' ? b.type === a.type : a.verb === b.verb && a.target === b.target);
 
 export class Schedule {
-  readonly #plan: readonly Fault[];
+  readonly #plan: readonly Trial[];
+  /** Those that may be tried. Merged faults only fill what is left of a budget. */
+  readonly #allowed: readonly Trial[];
   readonly #budget: Budget;
+  readonly #learningMs: number;
+  #elapsedMs: number;
   readonly #outcomes = new Map<Fault, Exclude<Outcome, { type: 'interrupted' }>>();
   readonly #attempts = new Map<Fault, number>();
   readonly #running = new Set<Fault>();
@@ -58,14 +80,19 @@ export class Schedule {
   #end: 'time' | 'failures' | 'abandoned' | undefined;
 
   /** @param elapsedMs the time that the runs without faults have taken */
-  constructor(plan: readonly Fault[], budget: Budget, elapsedMs: number) {
+  constructor(plan: readonly Trial[], budget: Budget, elapsedMs: number) {
     this.#plan = plan;
+    const isLimited = (budget.trials ?? budget.timeMs) !== undefined;
+    this.#allowed = plan.filter(({ priority }) => isLimited || priority !== 'merged').slice(0, budget.trials);
     this.#budget = budget;
+    this.#learningMs = this.#elapsedMs = elapsedMs;
     if (elapsedMs >= (budget.timeMs ?? Infinity)) this.#end = 'time';
   }
 
   get progress(): ExploreProgress {
-    return { done: this.#outcomes.size, planned: this.#plan.length, failed: this.#failed };
+    const { size: done } = this.#outcomes;
+    const { length } = this.#plan.filter(({ priority }) => priority !== 'merged');
+    return { done, planned: done > length ? this.#allowed.length : length, failed: this.#failed };
   }
 
   /** Whether `take` can never return a fault again. */
@@ -77,8 +104,9 @@ export class Schedule {
   take(): readonly Fault[] {
     const run: Fault[] = [];
     const waiting = this.#waiting();
-    const promising = waiting.filter((each) => !this.#postponed.has(each));
-    for (const fault of promising.length > 0 ? promising : waiting)
+    const urgent = waiting.filter(({ priority }) => priority === waiting[0]?.priority).map(({ fault }) => fault);
+    const promising = urgent.filter((each) => !this.#postponed.has(each));
+    for (const fault of promising.length > 0 ? promising : urgent)
       if (run.every((other) => canFollow(other, fault) || canFollow(fault, other))) run.push(fault);
     for (const fault of run) this.#running.add(fault);
     return run.toSorted((a, b) => (a.step ?? 0) - (b.step ?? 0));
@@ -86,6 +114,7 @@ export class Schedule {
 
   /** @returns the progress after each trial that has ended */
   finish(faults: readonly Fault[], { outcomes, isAbandoned, elapsedMs }: RunResult): readonly ExploreProgress[] {
+    this.#elapsedMs = Math.max(this.#elapsedMs, elapsedMs);
     if (isAbandoned) this.#end ??= 'abandoned';
     if (elapsedMs >= (this.#budget.timeMs ?? Infinity)) this.#end ??= 'time';
     return faults.flatMap((fault, i) => {
@@ -100,33 +129,48 @@ export class Schedule {
       this.#outcomes.set(fault, outcome);
       if (outcome.type === 'unconfirmed') return { ...this.progress, unconfirmed: outcome.failure };
       if (outcome.type !== 'failed') return this.progress;
-      for (const other of this.#plan) if (isSimilar(fault, other)) this.#postponed.add(other);
+      for (const { fault: other } of this.#plan) if (isSimilar(fault, other)) this.#postponed.add(other);
       if (++this.#failed >= (this.#budget.failures ?? DEFAULT_FAILURES)) this.#end ??= 'failures';
       return { ...this.progress, failure: outcome.failure };
     });
   }
 
-  results(): Pick<ExploreReport, 'trials' | 'passed' | 'failures' | 'unconfirmed' | 'notReached' | 'limit'> {
+  results(): Pick<
+    ExploreReport,
+    'trials' | 'passed' | 'failures' | 'unconfirmed' | 'notReached' | 'limit' | 'merged' | 'covered'
+  > {
     const outcomes = [...this.#outcomes.values()];
     const failuresOf = (type: 'failed' | 'unconfirmed'): ExploreFailure[] =>
       outcomes.flatMap((each) => (each.type === type ? each.failure : []));
-    const isCut = outcomes.length < this.#plan.length;
+    const typeOf = ({ fault }: Trial): Outcome['type'] | undefined => this.#outcomes.get(fault)?.type;
+    const untried = this.#plan.filter((each) => typeOf(each) === undefined);
+    const cut = untried.filter(({ priority }) => priority !== 'merged');
+    const tried = this.#plan.filter((each) => ![undefined, 'not triggered'].includes(typeOf(each)));
+    const limit = this.#end ?? (this.#allowed.some((each) => each === cut[0]) ? 'time' : 'trials');
     return {
-      ...(isCut && this.#end !== 'abandoned' && { limit: this.#end ?? 'trials' }),
-      trials: outcomes.filter(({ type }) => type !== 'not triggered').length,
-      passed: this.#plan.filter((each) => this.#outcomes.get(each)?.type === 'passed'),
+      ...(cut.length > 0 && limit !== 'abandoned' && { limit }),
+      trials: tried.length,
+      passed: tried.flatMap((each) => (typeOf(each) === 'passed' ? each.fault : [])),
       failures: failuresOf('failed'),
       unconfirmed: failuresOf('unconfirmed'),
-      notReached: this.#plan.flatMap((replay): ExploreReport['notReached'] => {
+      notReached: this.#plan.flatMap(({ fault: replay, priority }): ExploreReport['notReached'] => {
         const outcome = this.#outcomes.get(replay);
-        if (outcome === undefined) return [{ reason: 'budget', replay }];
+        if (outcome === undefined) return priority === 'merged' ? [] : [{ reason: 'budget', replay }];
         return outcome.type === 'not triggered' ? [{ reason: 'not triggered', detail: outcome.detail, replay }] : [];
       }),
+      merged: untried.length - cut.length,
+      covered: [...new Set(tried.map(({ signature }) => signature))],
     };
   }
 
-  #waiting(): readonly Fault[] {
-    const allowed = this.#end === undefined ? this.#plan.slice(0, this.#budget.trials) : [];
-    return allowed.filter((each) => !this.#outcomes.has(each) && !this.#running.has(each));
+  #waiting(): readonly Trial[] {
+    if (this.#end !== undefined) return [];
+    const { newMs = Infinity, restMs = Infinity } = this.#budget.series ?? {};
+    const endMsOf = (priority: Trial['priority']): number =>
+      priority === 'new' ? Math.max(newMs, SHARE_FACTOR_MIN * this.#learningMs) : restMs;
+    return this.#allowed.filter(
+      ({ fault, priority }) =>
+        !this.#outcomes.has(fault) && !this.#running.has(fault) && this.#elapsedMs < endMsOf(priority),
+    );
   }
 }

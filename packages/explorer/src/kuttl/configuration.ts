@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { texts } from '@naru/testing-core/calls';
-import type { Suite } from '../steps/model.ts';
+import type { Suite } from '../steps/suite.ts';
 import { headerRules, readFields, records, string, type FieldRules, type Header } from '../test-files/fields.ts';
 import { isDirectory, isUrl, pathFrom } from '../test-files/paths.ts';
 import type { Problems } from '../test-files/problems.ts';

@@ -11,6 +11,8 @@ export interface RunOptions {
   readonly env: Variables;
   /** Ends the operations, and the processes that commands have left in the background. */
   readonly signal: AbortSignal;
+  /** Replaces a plain wait for a `Sleep`. */
+  readonly sleep?: (ms: number) => Promise<void>;
   /** Receives each line of the commands' output. */
   readonly log?: ((line: string) => void) | undefined;
 }

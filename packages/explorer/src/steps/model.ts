@@ -170,17 +170,6 @@ export interface Test {
   readonly warnings: readonly string[];
 }
 
-export interface Suite {
-  readonly crdFiles: readonly string[];
-  readonly manifestFiles: readonly string[];
-  readonly commands: readonly Command[];
-  readonly namespace: string;
-  readonly tests: readonly Test[];
-  /** Whether the paths have more than one test, so that a replay must name its own. */
-  readonly hasSeveralTests: boolean;
-  readonly warnings: readonly string[];
-}
-
 /** In the order in which a passing test runs them. */
 export function stepsOf({ blocks }: Test): Step[] {
   const steps = [

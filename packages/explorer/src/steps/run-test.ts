@@ -19,6 +19,14 @@ export interface TestOptions extends RunOptions {
   readonly endStep: (step: Step, asserted: Promise<void>) => Promise<void>;
 }
 
+async function sleep(ms: number, { sleep: shorter, signal }: Context): Promise<void> {
+  if (ms === 0) return;
+  await (shorter?.(ms) ?? delay(ms, undefined, { signal })).catch((error: unknown) => {
+    signal.throwIfAborted();
+    throw error;
+  });
+}
+
 /** A block's outputs and created objects, and the operations that it has begun. */
 class BlockRun {
   readonly block: Block;
@@ -92,9 +100,7 @@ class BlockRun {
         await runAssert(operation, context);
         break;
       case 'sleep':
-        await delay(operation.timeoutMs, undefined, { signal: context.signal }).catch(() =>
-          context.signal.throwIfAborted(),
-        );
+        await sleep(operation.timeoutMs, context);
     }
     this.#context = withBindings(this.#context, outputs);
   }

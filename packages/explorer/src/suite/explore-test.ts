@@ -8,10 +8,14 @@ import type {
   ExploreSubject,
   Fault,
   OperatorCommand,
+  RunningOperator,
 } from '@naru/testing-core';
+import { OptionError } from '@naru/testing-core/calls';
+import { DEFAULT_PATIENCE_MS } from '../explore/schedule.ts';
 import { describeTotals, section } from '../explore/summary.ts';
 import { stepMsMax, stepsOf, type Test } from '../steps/model.ts';
 import { runTest, type TestOptions } from '../steps/run-test.ts';
+import type { SuiteTest } from '../steps/suite.ts';
 import { flagsByOption } from './flag-names.ts';
 import { describeProgress } from './progress.ts';
 import { describeFinding, describeUnconfirmed, type Exploration, type Finding, type TestResult } from './results.ts';
@@ -27,6 +31,7 @@ const STEP_MARGIN_MS = 10_000;
 
 export interface Settings extends ExploreSettings {
   readonly timeout?: number | undefined;
+  readonly patience?: number | undefined;
   readonly budget?: { readonly trials?: number; readonly failures?: number; readonly time?: number | undefined };
 }
 
@@ -44,49 +49,87 @@ export interface TestContext {
 
 export type Outcome = Omit<TestResult, 'name' | 'seconds'>;
 
+/** The operator has failed before a test's first step, so the test is not the cause. */
+export class StartError extends Error {}
+
+/** Calls `work` while an operator runs, and then restores the cluster. Its signal is aborted if the operator exits. */
+async function withOperator<T>(
+  operator: OperatorCommand | undefined,
+  { timeout }: Settings,
+  { cluster, steps }: TestContext,
+  work: (signal: AbortSignal, running: RunningOperator | undefined) => Promise<T>,
+): Promise<T> {
+  const snapshot = await cluster.snapshot();
+  await using stack = new AsyncDisposableStack();
+  stack.defer(async () => await cluster.restore(snapshot));
+  const running = stack.use(operator && (await cluster.runOperator({ operator, timeout }).catch(failedStart)));
+  const exited = new AbortController();
+  const timer = setInterval(() => {
+    if (running?.exit !== undefined) exited.abort(crashOf(running));
+  }, EXIT_POLL_MS);
+  stack.defer(() => clearInterval(timer));
+  return await work(AbortSignal.any([steps.signal, exited.signal]), running);
+}
+
+function failedStart(error: unknown): never {
+  throw error instanceof OptionError ? error : new StartError(messageOf(error), { cause: error });
+}
+
+const crashOf = ({ exit }: RunningOperator): Error => new Error(`the operator crashed: ${exit}`);
+
+function withOutput(error: unknown, running: RunningOperator | undefined): string {
+  const output = running?.output.trimEnd() ? running.output.trimEnd().split('\n') : [];
+  return [messageOf(error), ...section("The end of the operator's output:", output, Infinity)].join('\n');
+}
+
+/** The test itself, unless its steps depend on what the operator does. */
+export async function generated(
+  test: SuiteTest,
+  operator: OperatorCommand | undefined,
+  settings: Settings,
+  context: TestContext,
+): Promise<Test> {
+  const { generate } = test;
+  if (generate === undefined) return test;
+  const { patience: patienceMs = DEFAULT_PATIENCE_MS, timeout: timeoutMs = TIMEOUT_MS_MIN } = settings;
+  return await withOperator(operator, settings, context, async (signal, running) => {
+    return await generate({ ...context.steps, signal, patienceMs, timeoutMs }).catch((error: unknown) => {
+      throw running?.exit === undefined ? error : new Error(withOutput(crashOf(running), running));
+    });
+  });
+}
+
 /** Runs the test as kuttl or Chainsaw would, with an operator of its own. */
 export async function runOnce(
   test: Test,
   operator: OperatorCommand | undefined,
-  { timeout }: Settings,
-  { cluster, steps, remark }: TestContext,
+  settings: Settings,
+  context: TestContext,
 ): Promise<Outcome> {
-  const snapshot = await cluster.snapshot();
-  const running = operator === undefined ? undefined : await cluster.runOperator({ operator, timeout });
-  const exited = new AbortController();
-  const checkExit = (): void => {
-    if (running?.exit !== undefined) exited.abort(new Error(`the operator crashed: ${running.exit}`));
-  };
-  const timer = setInterval(checkExit, EXIT_POLL_MS);
-  try {
-    await runTest(test, {
-      ...steps,
-      signal: AbortSignal.any([steps.signal, exited.signal]),
-      async endStep(_, asserted) {
-        await asserted;
-        await cluster.settle({ timeout });
-        checkExit();
-        exited.signal.throwIfAborted();
-      },
-    });
-    return { status: 'passed' };
-  } catch (error) {
-    const output = running?.output.trimEnd() ? running.output.trimEnd().split('\n') : [];
-    return {
-      status: 'failed',
-      message: [messageOf(error), ...section("The end of the operator's output:", output, Infinity)].join('\n'),
-    };
-  } finally {
-    clearInterval(timer);
-    const watched = await running?.watchedNamespaces();
-    const { namespace = steps.namespace } = test;
-    if (watched?.includes(namespace) === false)
-      remark(
-        `${test.name}: warning: the test's namespace is ${namespace}, but the operator watches only ${watched.join(', ')}; see --namespace`,
-      );
-    await running?.stop();
-    await cluster.restore(snapshot);
-  }
+  const { cluster, steps, remark } = context;
+  return await withOperator(operator, settings, context, async (signal, running): Promise<Outcome> => {
+    try {
+      await runTest(test, {
+        ...steps,
+        signal,
+        async endStep(_, asserted) {
+          await asserted;
+          await cluster.settle({ timeout: settings.timeout });
+          if (running?.exit !== undefined) throw crashOf(running);
+        },
+      });
+      return { status: 'passed' };
+    } catch (error) {
+      return { status: 'failed', message: withOutput(error, running) };
+    } finally {
+      const watched = await running?.watchedNamespaces();
+      const { namespace = steps.namespace } = test;
+      if (watched?.includes(namespace) === false)
+        remark(
+          `${test.name}: warning: the test's namespace is ${namespace}, but the operator watches only ${watched.join(', ')}; see --namespace`,
+        );
+    }
+  });
 }
 
 /** The library allows a step twice its timeout, which must cover the step's own limits. */
@@ -97,7 +140,7 @@ function defaultTimeoutMs(test: Test): number {
 
 function whyUnexplored({ missedScenario, limit }: Exploration): string {
   if (missedScenario)
-    return "the operator read and wrote none of the test's objects; check that the test changes some, and if the operator watches one namespace, name that with --namespace";
+    return "the operator read and wrote none of the test's objects; check that the test changes some, that the operator handles their class or labels, and if the operator watches one namespace, name that with --namespace";
   return limit === 'time' ? 'the time of --budget ended before the first trial' : 'no fault was triggered';
 }
 
@@ -110,7 +153,7 @@ export async function exploreTest(
 ): Promise<Outcome> {
   const { cluster, steps, print, remark } = context;
   const { time = Infinity, trials: trialsMax = Infinity } = settings.budget ?? {};
-  const endMs = performance.now() + time;
+  const endMs = performance.now() + Math.min(time, settings.series?.newMs ?? Infinity);
   const findingOf = (failure: ExploreFailure): Finding => ({
     ...failure,
     replayCommand: context.replayCommand(test, failure.replay),
@@ -123,6 +166,7 @@ export async function exploreTest(
       `${test.name}: ${latest === undefined ? 'running without faults' : describeProgress(latest.progress, pace)}`,
     );
   };
+  let hasStarted = false;
   let hasFailedWithoutFaults = false;
   const onStepError = (error: unknown): never => {
     hasFailedWithoutFaults ||= latest === undefined;
@@ -130,7 +174,13 @@ export async function exploreTest(
   };
   const subjectOf = (each: Cluster, options: TestContext['steps']): ExploreSubject => {
     const scenario = new Scenario(each, test, options);
-    return { operator, scenario: async (run) => await scenario.run(run.signal).catch(onStepError) };
+    return {
+      operator,
+      async scenario(run) {
+        hasStarted = true;
+        await scenario.run(run).catch(onStepError);
+      },
+    };
   };
   const parallel = {
     clusters: context.clusters,
@@ -156,6 +206,7 @@ export async function exploreTest(
   } = await cluster
     .explore({ ...settings, timeout, names, ...subjectOf(cluster, steps), parallel, onProgress })
     .catch((error: unknown) => {
+      if (!hasStarted) failedStart(error);
       if (!hasFailedWithoutFaults) throw error;
       throw new Error(`${messageOf(error)}\nRun it with --faults none to see the operator's output.`, { cause: error });
     })
@@ -172,5 +223,12 @@ export async function exploreTest(
   );
   if (report.failures.length > 0) return { status: 'failed', exploration };
   if (ok && !report.missedScenario) return { status: 'passed', exploration };
+  const isLate = report.limit === 'time' && !report.missedScenario && (settings.series?.covered.length ?? 0) > 0;
+  if (isLate)
+    return {
+      status: 'skipped',
+      message: 'it passes without faults, and the budget has no time for its trials',
+      exploration,
+    };
   return { status: 'error', message: whyUnexplored(exploration), exploration };
 }

@@ -14,12 +14,12 @@ export interface Exploration extends Omit<ExploreReport, 'ok' | 'summary'> {
 
 export interface TestResult {
   readonly name: string;
-  /** `error` means that the test could not be explored, and `skipped` that it has `skip` or the budget ended before it. */
+  /** `error` means that the test could not be explored, and `skipped` that it has `skip`, or its turn did not come. */
   readonly status: 'passed' | 'failed' | 'error' | 'skipped';
   readonly seconds: number;
   /** The reason for the status, unless the trials give it. */
   readonly message?: string;
-  /** The asserts that rest on a simulated result. */
+  /** What a pass does not show, such as the asserts that rest on a simulated result. */
   readonly warnings?: readonly string[];
   readonly exploration?: Exploration;
 }

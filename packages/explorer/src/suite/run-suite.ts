@@ -1,17 +1,28 @@
 /** Starts a cluster, installs the manifests, and runs each test on it. */
 import { setMaxListeners } from 'node:events';
 import { pathToFileURL } from 'node:url';
+import { isDns1123Label } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
 import type { Cluster, ClusterObject, OperatorCommand, OperatorDeployment } from '@naru/testing-core';
 import { OptionError } from '@naru/testing-core/calls';
-import { Discovery } from '@naru/testing-core/worker';
+import { Discovery, readManifests } from '@naru/testing-core/worker';
 import { runCommands } from '../steps/commands.ts';
-import type { Suite } from '../steps/model.ts';
-import { exploreTest, runOnce, type Outcome, type Settings, type TestContext } from './explore-test.ts';
+import type { Test } from '../steps/model.ts';
+import type { Suite, SuiteTest } from '../steps/suite.ts';
+import {
+  exploreTest,
+  generated,
+  runOnce,
+  StartError,
+  type Outcome,
+  type Settings,
+  type TestContext,
+} from './explore-test.ts';
 import { flagsByOption } from './flag-names.ts';
 import type { TestResult } from './results.ts';
+import { mostVariedFirst, SuiteBudget } from './suite-budget.ts';
 
 /** Without `deployment`, the command stands in for the only installed Deployment, if there is one. */
 interface GivenOperator extends OperatorCommand {
@@ -61,9 +72,20 @@ function withDeployment(
   return deployment === undefined ? operator : { ...given, deployment };
 }
 
-async function ensureNamespace(cluster: Cluster, name: string): Promise<void> {
-  if (!(await cluster.list('Namespace')).some(({ metadata }) => metadata.name === name))
-    await cluster.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
+async function ensureNamespaces(cluster: Cluster, names: Iterable<string | undefined>): Promise<void> {
+  const existing = new Set((await cluster.list('Namespace')).map(({ metadata }) => metadata.name));
+  for (const name of new Set(names).difference(existing))
+    if (name) await cluster.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
+}
+
+/** Helm's output names a namespace, but leaves its creation to `helm install`. */
+async function namespacesNamedIn(install: SuiteOptions['install']): Promise<(string | undefined)[]> {
+  const manifests = await readManifests(
+    install.map((each) => (typeof each === 'string' ? pathToFileURL(each).href : each)),
+  );
+  return manifests
+    .map(({ object }) => object.metadata.namespace)
+    .filter((each) => typeof each === 'string' && isDns1123Label(each).length === 0);
 }
 
 /** @param stack ends the suite's background commands, and the client */
@@ -89,13 +111,13 @@ async function prepare(
     log,
     signal,
   };
-  if (defaultNamespace !== undefined) await ensureNamespace(cluster, defaultNamespace);
+  await ensureNamespaces(cluster, [defaultNamespace, ...(await namespacesNamedIn(options.install))]);
   await cluster.apply(suite.crdFiles.map(sourceOf));
   const installed = await cluster.apply(options.install.map(sourceOf), { defaultNamespace });
   const operator = options.operator && withDeployment(options.operator, installed);
   await cluster.apply(suite.manifestFiles.map(sourceOf), { defaultNamespace });
   await runCommands(suite.commands, { ...steps, namespace: 'default' });
-  await ensureNamespace(cluster, namespace);
+  await ensureNamespaces(cluster, [namespace]);
   return { operator, steps };
 }
 
@@ -130,29 +152,51 @@ export async function runSuite(suite: Suite, options: SuiteOptions): Promise<Tes
   });
 
   const results: TestResult[] = [];
-  for (const test of suite.tests) {
-    const startMs = performance.now();
+  const isTimed = options.hasFaults && endMs !== Infinity;
+  const budget = new SuiteBudget();
+  const warnings: string[] = [];
+  const warnOf = (test: Test): void => {
+    warnings.push(...test.warnings);
     for (const each of test.warnings) options.remark(`${test.name}: warning: ${each}`);
-    const run = async (): Promise<Outcome> => {
-      if (test.isSkipped === true) return { status: 'skipped', message: 'it has skip: true' };
-      await using others = new AsyncDisposableStack();
-      const context = contextFor(others);
-      if (!options.hasFaults || operator === undefined) return await runOnce(test, operator, settings, context);
-      if (startMs >= endMs && results.length > 0) return { status: 'skipped', message: 'beyond the budget' };
-      // The tests that are left share the time that is left.
-      const shareMs = Math.max((endMs - startMs) / (suite.tests.length - results.length), 1);
-      const budget = { ...settings.budget, time: shareMs === Infinity ? undefined : shareMs };
-      return await exploreTest(test, operator, { ...settings, budget }, context);
-    };
-    const outcome = await run().catch((error: unknown): Outcome => {
+  };
+  let start: 'unknown' | 'works' | 'fails' = 'unknown';
+
+  const run = async (given: SuiteTest): Promise<Outcome> => {
+    if (given.isSkipped === true) return { status: 'skipped', message: 'it has skip: true' };
+    if (start === 'fails') return { status: 'skipped', message: 'the operator cannot start' };
+    if (performance.now() >= endMs && results.length > 0) return { status: 'skipped', message: 'beyond the budget' };
+    await using others = new AsyncDisposableStack();
+    const context = contextFor(others);
+    const test = await generated(given, operator, settings, context);
+    warnOf(test);
+    if (!options.hasFaults || operator === undefined) return await runOnce(test, operator, settings, context);
+    if (!isTimed) return await exploreTest(test, operator, settings, context);
+    const startMs = performance.now();
+    const time = Math.max(endMs - startMs, 1);
+    const series = budget.seriesFor(time, suite.tests.length - results.length);
+    const outcome = await exploreTest(
+      test,
+      operator,
+      { ...settings, budget: { ...settings.budget, time }, series },
+      context,
+    );
+    if (outcome.exploration !== undefined) budget.record(outcome.exploration, performance.now() - startMs, series);
+    return outcome;
+  };
+
+  for (const test of isTimed ? mostVariedFirst(suite.tests) : suite.tests) {
+    const startMs = performance.now();
+    const outcome = await run(test).catch((error: unknown): Outcome => {
       // It would be the same for every test.
       if (error instanceof OptionError)
         throw new UsageError(`${flagsByOption[error.option] ?? error.option} ${error.problem}`);
+      if (error instanceof StartError && start === 'unknown') start = 'fails';
       return { status: 'error', message: messageOf(error) };
     });
     signal.throwIfAborted();
+    if (outcome.status !== 'skipped' && start === 'unknown') start = 'works';
     const result = { name: test.name, seconds: Math.round((performance.now() - startMs) / 100) / 10, ...outcome };
-    results.push(test.warnings.length > 0 ? { ...result, warnings: test.warnings } : result);
+    results.push(warnings.length > 0 ? { ...result, warnings: warnings.splice(0) } : result);
     print(describeResult(result));
   }
   if (results.length > 1) print(describeResults(results));

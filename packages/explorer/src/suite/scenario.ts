@@ -1,6 +1,6 @@
 /** A test as the scenario of `explore()`. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Cluster } from '@naru/testing-core';
+import type { Cluster, ExploreSubject } from '@naru/testing-core';
 import type { Step, Test } from '../steps/model.ts';
 import { runTest, type TestOptions } from '../steps/run-test.ts';
 
@@ -19,10 +19,10 @@ export class Scenario {
     this.#options = options;
   }
 
-  /** @param failed aborted when the run has failed */
-  async run(failed: AbortSignal): Promise<void> {
+  async run({ signal: failed, sleep }: Parameters<ExploreSubject['scenario']>[0]): Promise<void> {
     await runTest(this.#test, {
       ...this.#options,
+      sleep,
       signal: AbortSignal.any([this.#options.signal, failed]),
       endStep: async (step, asserted) => await this.#endStep(step, asserted),
     });

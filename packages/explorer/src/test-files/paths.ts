@@ -10,3 +10,5 @@ export const entriesOf = (dir: string): string[] =>
     .map((name) => join(dir, name));
 export const subdirectoriesOf = (dir: string): string[] =>
   entriesOf(dir).filter((each) => !basename(each).startsWith('.') && isDirectory(each));
+
+export const KUSTOMIZATION_FILES: readonly string[] = ['kustomization.yaml', 'kustomization.yml', 'Kustomization'];

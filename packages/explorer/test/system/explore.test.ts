@@ -141,6 +141,59 @@ await t.test('a failed list that is taken for an empty one is found, although th
   });
 });
 
+await t.test('a read is failed in the pass that an operator makes after a delay', async (t) => {
+  /** Its second look at the Secret takes an error for a damaged one. */
+  const requeuing: Reconcile = async (client, object) => {
+    if (object.metadata.annotations?.['secret'] !== undefined) return;
+    await correct(client, object);
+    const check = async (): Promise<unknown> =>
+      await client.get(secrets, 'db', inDefault).catch(async () => await client.delete(secrets, 'db', inDefault));
+    setTimeout(() => void check().catch(() => undefined), 700);
+  };
+  t.match(await explore(requeuing, { faults: ['fail-read'], targets: ['Secret'], patience: 1000 }), {
+    failures: [{ differences: ['Secret/db is missing'], replay: { step: 1, occurrence: 2 } }],
+  });
+});
+
+await t.test('events alone do not show that the operator has noticed the scenario', async (t) => {
+  const operator: ExploreOptions['operator'] = async ({ kubeconfigPath }) => {
+    const client = new RestClient(await loadKubeconfig(kubeconfigPath));
+    const stop = new AbortController();
+    const watching = Array.fromAsync(client.watch(configMaps, { ...selection, signal: stop.signal })).catch(() => []);
+    return {
+      async stop() {
+        stop.abort();
+        await watching;
+        await client[Symbol.asyncDispose]();
+      },
+    };
+  };
+  const scenario = async (): Promise<unknown> => await cluster.apply(db);
+  t.match(await explore(correct, { operator, scenario, budget: { trials: 1 } }), { missedScenario: true });
+});
+
+await t.test("a trial's sleep ends when the objects match, unless the scenario needs its time", async (t) => {
+  const sleepsOf = async (needsTime: boolean): Promise<unknown[]> => {
+    const wasFull: boolean[] = [];
+    const report = await explore(correct, {
+      faults: ['lose-response'],
+      targets: ['Secret'],
+      patience: undefined,
+      async scenario({ sleep }) {
+        await cluster.apply(db);
+        const startMs = performance.now();
+        await sleep('1500ms');
+        wasFull.push(performance.now() - startMs >= 1400);
+        await cluster.get('Secret/db');
+        if (needsTime) assert.ok(wasFull.at(-1));
+      },
+    });
+    return [report.trials, report.failures, report.unconfirmed, wasFull[0], wasFull.at(-1)];
+  };
+  t.strictSame(await sleepsOf(false), [1, [], [], true, false]);
+  t.strictSame(await sleepsOf(true), [1, [], [], true, true]);
+});
+
 await t.test('a lagging watch catches up even if the operator and the garbage collector never rest', async (t) => {
   let creations = 0;
   /** While the ConfigMap is in its cache, it creates a Secret with that owner at every event. */

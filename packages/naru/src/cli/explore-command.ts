@@ -12,6 +12,7 @@ import {
   faultTypes,
   jsonReport,
   junitReport,
+  KUSTOMIZATION_FILES,
   OUTSIDE_SERVICE_SYNTAX,
   parseOutsideService,
   runSuite,
@@ -27,7 +28,6 @@ import { command } from './command.ts';
 import { decodeReplay, encodeReplay, replayWord } from './replay-words.ts';
 
 const INTERRUPTED_EXIT = 130;
-const KUSTOMIZATION_FILES = ['kustomization.yaml', 'kustomization.yml', 'Kustomization'];
 /** For a repeatable flag whose values may contain commas. No argument contains this character. */
 const UNSPLIT = '\0';
 
@@ -77,7 +77,7 @@ const exploreFlags = {
   budget: {
     type: 'list',
     description:
-      'When to start no further trial: a duration for all tests, such as 10m, and trials=N or failures=N for each test. A test stops at 3 failures unless failures=N is given.',
+      'When to start no further trial: a duration for all tests, such as 10m, and trials=N or failures=N for each test. A test stops at 3 failures unless failures=N is given. Merged faults are tried only with a duration or trials=N.',
   },
   shard: { type: 'string', description: "The part of each test's trials to run, such as 2/4." },
   seed: { type: 'integer', description: 'Shuffles equally promising trials. (default 0, which keeps their order)' },
@@ -232,15 +232,16 @@ async function writeReport(flag: 'junit' | 'json', file: string | undefined, tex
 }
 
 export const exploreCommand = command({
-  summary: "Run an operator's kuttl or Chainsaw tests, with a fault at each request",
+  summary: 'Test an operator on its samples or its kuttl or Chainsaw tests, with a fault at each request',
   details: `Starts a cluster in this process, applies the manifests of --install, and runs COMMAND in place of
 their Deployment's pod. Each test runs without faults, and then with crashes, failed requests and late
 watch events. A trial fails if the objects end up different.
 
-  naru explore tests/scale-down --install dist/install.yaml -- ./bin/manager
+  naru explore config/samples --install dist/install.yaml -- ./bin/manager
 
-TESTS is a directory with chainsaw-test.yaml or kuttl's numbered steps, a directory of those, or a
-kuttl-test.yaml or its directory. With --faults none, COMMAND is optional.
+TESTS may be samples: files or directories of plain manifests, from which one test is generated. It
+may also be a directory with chainsaw-test.yaml or kuttl's numbered steps, a directory of those, or a
+kuttl-test.yaml or its directory. With --faults none, such tests need no COMMAND.
 
 The exit status is 1 if a trial fails, or a test with --faults none. It is 2 if the arguments are
 invalid or a test cannot be explored, for example because it fails without faults.`,
@@ -273,6 +274,8 @@ invalid or a test cannot be explored, for example because it fails without fault
       const suite = loadSuite(paths, values.test ?? [], env, values);
       if (settings.replay !== undefined && suite.tests.length > 1)
         throw new UsageError('--replay needs one test; name it with --test');
+      if (operator === undefined && suite.tests.some(({ generate }) => generate !== undefined))
+        throw new UsageError('samples need an operator; name its command after --');
       for (const each of suite.warnings) remark(`warning: ${each}`);
       const install = await readInstall(values.install ?? [], context);
       // A path that cannot be written fails now, and no report of an earlier run outlasts an interruption.

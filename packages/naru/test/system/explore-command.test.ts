@@ -266,6 +266,45 @@ await t.test('a test that skips itself does not pass, and its output keeps its l
   });
 });
 
+await t.test("a checkout's manifests work unchanged", async (t) => {
+  const manifests = `
+{ apiVersion: v1, kind: ConfigMap, metadata: { name: settings, namespace: from-helm }, data: { a.yaml: from the volume } }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: one, namespace: from-helm }
+spec:
+  selector: { matchLabels: { app: one } }
+  template:
+    metadata: { labels: { app: one } }
+    spec:
+      volumes: [{ name: settings, configMap: { name: settings } }, { name: data, emptyDir: {} }]
+      initContainers: [{ name: first, image: 'first:\${VERSION}' }]
+      containers:
+        - name: main
+          image: ko://example.com/manager
+          args: [naru-data, --config=naru-settings.yaml]
+          volumeMounts:
+            - { name: settings, mountPath: /naru-settings.yaml, subPath: a.yaml }
+            - { name: data, mountPath: /naru-data }`;
+  const cwd = t.testdir({ tmp: {}, 'operator.mjs': OPERATOR, test: { '00-create.yaml': map('name: a') } });
+  const script = `echo $1 > seen; cat "\${2#--config=}" >> seen && exec "$0" operator.mjs`;
+  const args = ['test', '--install=-', '--faults=none', '--', 'sh', '-c', script, process.execPath];
+  t.match(await explore(cwd, args, manifests), { code: 0, stdout: /^PASS test/u });
+  t.equal(readFileSync(join(cwd, 'seen'), 'utf8'), 'naru-data\nfrom the volume');
+});
+
+await t.test('an operator that cannot start is started once', async (t) => {
+  for (const flags of [[], ['--faults=none']]) {
+    const cwd = t.testdir({ tmp: {}, tests: { a: { ...wish }, b: { ...wish }, c: { ...wish } } });
+    t.match(await explore(cwd, ['tests', '--nodes=0', ...flags, '--', 'sh', '-c', 'echo start >> starts; exit 1']), {
+      code: 2,
+      stdout: /^ERROR a .*\nSKIP b \(0s\)\n {2}the operator cannot start\n.*SKIP b, c\n$/su,
+    });
+    t.equal(readFileSync(join(cwd, 'starts'), 'utf8'), 'start\n');
+  }
+});
+
 await t.test('--namespace is for the test, and for the manifests that name none', async (t) => {
   const data = '{ a: b }';
   const manifests = map('name: a', data) + map('name: b, namespace: default', data);

@@ -51,6 +51,8 @@ export interface Backend extends AsyncDisposable {
 export interface ScenarioHooks {
   /** Replaces `settle`. */
   readonly checkpoint: (timeoutMs: number | undefined) => Promise<void>;
+  /** Ends early once the objects match the run without faults. */
+  readonly sleep?: (ms: number) => Promise<void>;
   /** Rejects when the run has failed, which ends the scenario's waits. */
   readonly failed: Promise<never>;
 }

@@ -95,14 +95,24 @@ export class Discovery {
     throw new ClusterError(`no matches for kind "${kind}" in version "${apiVersion}"; ensure CRDs are installed first`);
   }
 
+  /** Each resource that the server has, in its preferred version. */
+  async all(): Promise<Resource[]> {
+    const all = await this.#fetch(['/api', '/apis']);
+    return Array.from(Map.groupBy(all, formatGroupResource).values()).flatMap((each) => each[0] ?? []);
+  }
+
+  async #fetch(paths: readonly string[]): Promise<Resource[]> {
+    const lists = await Promise.all(
+      paths.map(async (path) => await this.#client.raw('GET', path, { accept: AGGREGATED })),
+    );
+    return (lists as GroupDiscoveryList[]).flatMap(resourcesOf);
+  }
+
   async #find(match: (resources: readonly Resource[]) => readonly Resource[]): Promise<readonly Resource[]> {
     const cached = match(this.#builtIn);
     if (cached.length > 0) return cached;
     const paths = this.#builtIn.length === 0 ? ['/api', '/apis'] : ['/apis'];
-    const lists = await Promise.all(
-      paths.map(async (path) => await this.#client.raw('GET', path, { accept: AGGREGATED })),
-    );
-    const resources = (lists as GroupDiscoveryList[]).flatMap(resourcesOf);
+    const resources = await this.#fetch(paths);
     if (paths.includes('/api')) this.#builtIn = resources.filter(isBuiltIn);
     const builtIn = match(this.#builtIn);
     return builtIn.length > 0 ? builtIn : match(resources);

@@ -16,7 +16,7 @@ export interface Manifest {
   readonly file: string | undefined;
 }
 
-const MANIFEST_FILE = /\.(?:json|ya?ml)$/u;
+export const MANIFEST_FILE = /\.(?:json|ya?ml)$/u;
 const GLOB_CHARACTER = /[*?[{(]/u;
 /** A line break or a key with its value, as opposed to a path or a glob such as `{a,b}.yaml`. */
 const MANIFEST_TEXT = /\n|: |":/u;
@@ -74,7 +74,7 @@ export function decodeDocuments(text: string): unknown[] {
 export const isBlank = (value: unknown): value is undefined | null | '' => (value ?? '') === '';
 
 /** The objects of a document: none if it is empty, and the items if it is a List or an array. */
-function objectsOf(value: unknown): KubeObject[] {
+export function objectsOf(value: unknown): KubeObject[] {
   if (value === undefined || value === null) return [];
   if (Array.isArray(value)) return value.flatMap(objectsOf);
   if (!isJsonObject(value)) throw new Error(`expected an object, but found ${JSON.stringify(value).slice(0, 80)}`);

@@ -28,6 +28,8 @@ export interface Difference {
   readonly surplus?: number;
   /** A Deployment has had fewer rollouts, since a fault has let the operator skip an intermediate template. That is no damage. */
   readonly isSkippedRollout?: true;
+  /** The values are lists in one string, and differ only in their order. */
+  readonly isReordered?: true;
   readonly text: string;
 }
 
@@ -59,6 +61,7 @@ const arbitraryText: readonly (readonly [RegExp, string])[] = [
   [uuids, '<uid>'],
   [/\b127(?:\.\d+){3}\b/gu, '<ip>'],
   [/\bnode-\d+\b/gu, '<node>'],
+  [/\bkube-api-access-[a-z\d]{5}\b/gu, '<token volume>'],
 ];
 
 /** A path, and then each of its parents. */
@@ -67,10 +70,17 @@ const ancestorsOf = (path: string): readonly string[] =>
 
 function isGenerated({ name, generateName = '' }: Stored['metadata']): boolean {
   const prefix = generateName.slice(0, GENERATED_PREFIX_MAX);
-  return prefix !== '' && name.startsWith(prefix) && name.length === prefix.length + 5;
+  const hasSuffix = prefix !== '' && name.startsWith(prefix) && name.length === prefix.length + 5;
+  return hasSuffix || name.search(uuids) !== -1;
 }
 
 type Leaf = readonly [path: string, value: unknown];
+
+export const failureWord = /error|fail|degraded/iu;
+
+/** Whether an error condition is there at all, and its reason and message, only tell of an error that is over. */
+const isClearedError = (condition: unknown): boolean =>
+  isJsonObject(condition) && condition['status'] === 'False' && failureWord.test(String(condition['type']));
 
 /** Conditions are keyed by type and finalizers sorted, since their order depends on timing. */
 function* walk(value: unknown, path: string): Generator<Leaf> {
@@ -79,6 +89,7 @@ function* walk(value: unknown, path: string): Generator<Leaf> {
     const items: readonly unknown[] = path === 'metadata.finalizers' ? (value as string[]).toSorted() : value;
     for (const [index, item] of items.entries()) {
       const type = path.endsWith('.conditions') && isJsonObject(item) ? item['type'] : undefined;
+      if (type !== undefined && isClearedError(item)) continue;
       yield* walk(item, `${path}[${typeof type === 'string' ? type : index}]`);
     }
   } else if (isJsonObject(value))
@@ -110,9 +121,18 @@ const isLowerRevision = (path: string, [wanted]: readonly string[], [found]: rea
   path === 'metadata.annotations.deployment.kubernetes.io/revision' &&
   Number(found?.replaceAll('"', '')) < Number(wanted?.replaceAll('"', ''));
 
+const sortedItems = (values: readonly string[]): string =>
+  values
+    .join()
+    .split(/[\s,;"]+/u)
+    .toSorted()
+    .join();
+
 export class Comparison {
   /** The fields that differed between fault-free runs, as `LABEL:PATH`. */
   readonly learned = new Set<string>();
+  /** As `KIND:PATH`, the strings whose items were in another order in some fault-free run. Any run may have them so. */
+  readonly #unordered = new Set<string>();
   /** The user's rules. */
   readonly #ignore: ReadonlySet<string>;
   readonly #initial: (key: string) => Observed | undefined;
@@ -135,9 +155,13 @@ export class Comparison {
     this.#stable = this.#stable?.intersection(names) ?? names;
   }
 
-  /** Ignores the fields of these differences from now on. */
-  learnFields(differences: readonly Difference[]): void {
-    for (const { label, path } of differences) this.learned.add(`${label}:${path}`);
+  /** Ignores the fields of these differences from now on, or only their order. @returns whether any of them is new */
+  learnFields(differences: readonly Difference[]): boolean {
+    const known = this.learned.size + this.#unordered.size;
+    for (const { label, path, isReordered } of differences)
+      if (isReordered) this.#unordered.add(`${kindOf(label)}:${path}`);
+      else this.learned.add(`${label}:${path}`);
+    return this.learned.size + this.#unordered.size > known;
   }
 
   /** Whether a field differs between fault-free runs. */
@@ -195,7 +219,8 @@ export class Comparison {
     }
     const differing = [...new Set([...wanted.fields.keys(), ...found.fields.keys()])].flatMap((path) => {
       const [a = [], b = []] = [wanted, found].map(({ fields }) => fields.get(path)?.toSorted());
-      return a.join() === b.join() || this.isVarying(label, path) || this.isExcluded(label, path) ? [] : { path, a, b };
+      const isSame = this.#unordered.has(`${kind}:${path}`) ? sortedItems(a) === sortedItems(b) : a.join() === b.join();
+      return isSame || this.isVarying(label, path) || this.isExcluded(label, path) ? [] : { path, a, b };
     });
     // A map that has lost one key and gained another has varying keys. The next run would have yet another.
     const parentsOf = (side: 'a' | 'b'): ReadonlySet<string> =>
@@ -205,6 +230,7 @@ export class Comparison {
       label,
       path: (a.length === 0 || b.length === 0 ? ancestorsOf(path).find((each) => maps.has(each)) : undefined) ?? path,
       ...(isLowerRevision(path, a, b) && { isSkippedRollout: true as const }),
+      ...(sortedItems(a) === sortedItems(b) && { isReordered: true as const }),
       text:
         path === CREATED
           ? `${label}${where} was created ${show(b)} instead of ${show(a)}`.replaceAll('"', '')

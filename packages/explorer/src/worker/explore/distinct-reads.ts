@@ -6,7 +6,7 @@ const EARLY_SETS_MAX = 3;
 
 /**
  * For each set of objects that a request has returned, the first read of their first version and of their last.
- * @param reads the repetitions of one request in one step
+ * @param reads the repetitions of one request, between which the operator has changed nothing
  */
 export function distinctReads(reads: readonly Call[]): readonly Call[] {
   return [...Map.groupBy(reads, ({ outcome, answer }) => `${outcome} ${answer?.objects}`).values()]

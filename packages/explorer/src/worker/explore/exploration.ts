@@ -4,6 +4,7 @@ import { ClusterError, type ExploreReport, type ExploreSettings, type Fault } fr
 import {
   arrayOf,
   checkOptions,
+  checkValue,
   integer,
   oneOf,
   record,
@@ -12,7 +13,7 @@ import {
   type Callback,
 } from '@naru/testing-core/calls';
 import { embeddedOf, timeoutMsOf, timeoutRule } from '@naru/testing-core/worker';
-import type { Budget, RunResult } from '../../explore/schedule.ts';
+import { DEFAULT_PATIENCE_MS, type Budget, type RunResult } from '../../explore/schedule.ts';
 import type { OperatorControl, StandInSpec } from '../../launcher.ts';
 import { optionName } from '../../names.ts';
 import type { ExplorerContext } from '../context.ts';
@@ -26,8 +27,6 @@ import { WATCH_SIGNATURE } from './recovery.ts';
 import { learn, type Reference } from './reference.ts';
 import type { RunOptions } from './run.ts';
 import { runTrials } from './trials.ts';
-
-const DEFAULT_PATIENCE_MS = 3000;
 
 /** The result of the runs without faults. */
 export interface Learned extends Plan, Pick<ExploreReport, 'inapplicable' | 'ignored' | 'warnings' | 'missedScenario'> {
@@ -63,7 +62,10 @@ function checkExploreOptions(options: ExploreSettings): void {
     patience: timeoutRule,
     replay: record,
     names: record,
+    series: record,
   });
+  const ms = integer(0, Number.MAX_SAFE_INTEGER);
+  checkOptions(options.series ?? {}, { covered: texts, newMs: ms, restMs: ms });
   checkOptions(options.names ?? {}, { steps: texts, options: textsByName });
   const count = integer(1, Number.MAX_SAFE_INTEGER);
   checkOptions(options.budget ?? {}, { trials: count, time: timeoutRule, failures: count });
@@ -72,11 +74,16 @@ function checkExploreOptions(options: ExploreSettings): void {
 
 /** @throws ClusterError if there is nothing to try */
 function planOf(reference: Reference, options: ExploreSettings): Plan & Pick<Learned, 'inapplicable'> {
-  const { faults: types = faultTypes, seed = 0, targets, shard, replay } = options;
-  if (replay !== undefined) return { faults: [replay], omitted: [], merged: 0, inapplicable: [] };
-  const plan = planTrials({ ...reference, types, seed, targets, shard });
-  const all = [...plan.faults, ...plan.omitted.map((each) => each.replay)];
-  if (plan.faults.length === 0 && !plan.omitted.some(({ reason }) => reason === 'shard')) {
+  const { faults: types = faultTypes, seed = 0, targets, shard, replay, series } = options;
+  if (replay !== undefined)
+    return {
+      trials: [{ fault: replay, priority: 'new', signature: JSON.stringify(replay) }],
+      omitted: [],
+      inapplicable: [],
+    };
+  const plan = planTrials({ ...reference, types, seed, targets, shard, covered: series?.covered });
+  const all = [...plan.trials.map(({ fault }) => fault), ...plan.omitted.map((each) => each.replay)];
+  if (plan.trials.length === 0 && !plan.omitted.some(({ reason }) => reason === 'shard')) {
     const known = [...new Set(all.map(({ target = '' }) => target))].toSorted().join(', ');
     throw new ClusterError(
       all.length === 0
@@ -135,6 +142,7 @@ async function beginExploration(
     names: options.names,
     isPatient: options.patience !== undefined,
     knownIdleAfter: new Set([WATCH_SIGNATURE]),
+    sleeps: { mayEndEarly: true },
   };
   const reference = await learn(base);
   const plan = planOf(reference, options);
@@ -142,7 +150,7 @@ async function beginExploration(
   context.exploration = {
     async runTrials(faults) {
       const result = await runTrials(base, reference, faults, options.replay !== undefined);
-      return { ...result, elapsedMs: performance.now() - startMs };
+      return { ...result, ignored: [...comparison.learned], elapsedMs: performance.now() - startMs };
     },
     end: async () => await running.disposeAsync(),
   };
@@ -152,7 +160,7 @@ async function beginExploration(
     missedScenario: reference.missedScenario,
     ignored: [...comparison.learned],
     warnings: [...(standIn?.warnings ?? []), ...reference.warnings],
-    budget: { ...counts, timeMs: time === undefined ? undefined : timeoutMsOf(time) },
+    budget: { ...counts, series: options.series, timeMs: time === undefined ? undefined : timeoutMsOf(time) },
     elapsedMs: performance.now() - startMs,
   };
 }
@@ -161,6 +169,11 @@ export const explorationCalls = {
   beginExploration,
   runTrials: async ({ exploration }: ExplorerContext, faults: readonly Fault[]): Promise<RunResult> =>
     await (exploration?.runTrials ?? assert.fail('no exploration is running'))(faults),
+  async sleepInScenario({ scenario }: ExplorerContext, duration: number | string): Promise<void> {
+    checkValue('the duration', duration, timeoutRule);
+    if (scenario?.sleep === undefined) throw new ClusterError('sleep() was called after its run');
+    await scenario.sleep(timeoutMsOf(duration));
+  },
   /** Restores the cluster. */
   endExploration: async ({ exploration }: ExplorerContext): Promise<void> => await exploration?.end?.(),
 };

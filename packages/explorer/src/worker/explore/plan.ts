@@ -1,6 +1,7 @@
-/** Derives the trials from the calls of a fault-free run, merges the equivalent ones, and orders them. */
+/** Derives the trials from the calls of a fault-free run, merges the equivalent ones, and orders them. Pure. */
 import { createHash } from 'node:crypto';
 import type { Fault, FaultType } from '@naru/testing-core';
+import { priorities, type Trial } from '../../explore/schedule.ts';
 import { isEvent, isIncidental, isRead, isWrite, matches, type Call } from '../faults/fault.ts';
 import { distinctReads, informerLists } from './distinct-reads.ts';
 
@@ -13,15 +14,28 @@ export interface PlanOptions {
   readonly targets?: readonly string[] | undefined;
   /** As `2/4`. */
   readonly shard?: string | undefined;
+  /** The signatures of the faults that other scenarios have tried. */
+  readonly covered?: readonly string[] | undefined;
 }
 
 export interface Plan {
-  readonly faults: readonly Fault[];
+  readonly trials: readonly Trial[];
   readonly omitted: readonly { readonly reason: 'targets' | 'shard'; readonly replay: Fault }[];
-  readonly merged: number;
 }
 
-/** From the faults that find most bugs to those that find fewest. */
+/** From the types of fault that find most bugs to those that find fewest. */
+const typesInOrder: readonly FaultType[] = [
+  'restart',
+  'stale-list',
+  'fail-read',
+  'refuse',
+  'lose-response',
+  'lag-watch',
+  'expire-watch',
+  'pause',
+];
+
+/** The same order for the faults of one type. */
 const ranks = ['crash or stale state', 'create or delete', 'change', 'status', 'repetition'] as const;
 
 interface Candidate {
@@ -30,6 +44,8 @@ interface Candidate {
   /** Faults of one type and code are equivalent if they share this. Undefined for one that has no equivalent. */
   readonly like?: string | undefined;
 }
+
+type Placed = Candidate & Pick<Trial, 'signature'>;
 
 const hashOf = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex');
 const isStatus = ({ subresource }: Call): boolean => subresource === 'status';
@@ -49,7 +65,11 @@ class Planner {
   readonly #changesByStep: ReadonlyMap<number, readonly Call[]>;
   readonly #changesByRevision: ReadonlyMap<number | undefined, Call>;
   readonly #informerLists: ReadonlySet<Call>;
-  /** By request, the reads that get a trial. */
+  /** By call, the number of changes that the operator has made before it. Requests are merged only if they share it. */
+  readonly #changesBefore = new Map<Call, number>();
+  /** By request, its repetitions in a step. */
+  readonly #reads: ReadonlyMap<string, readonly Call[]>;
+  /** By request and number of earlier changes, the reads that get a trial. */
   readonly #distinctReads = new Map<string, readonly Call[]>();
   readonly #steps: readonly number[];
   readonly #acceptsStale: boolean;
@@ -68,8 +88,11 @@ class Planner {
     this.#changesByRevision = new Map(this.#changes.map((each) => [each.revision, each]));
     this.#informerLists = informerLists(this.#calls);
     const reads = this.#calls.filter((each) => isRead(each) && !this.#informerLists.has(each));
-    for (const [request, repetitions] of Map.groupBy(reads, (each) => this.#requestOf(each)))
-      this.#distinctReads.set(request, distinctReads(repetitions));
+    let count = 0;
+    for (const call of this.#calls) this.#changesBefore.set(call, call.effect === undefined ? count : count++);
+    this.#reads = Map.groupBy(reads, (each) => this.#requestOf(each));
+    for (const [key, repetitions] of Map.groupBy(reads, (each) => this.#repetitionOf(each)))
+      this.#distinctReads.set(key, distinctReads(repetitions));
     const byStep = Map.groupBy(this.#calls, ({ step }) => step);
     this.#steps = [...byStep.keys()];
     this.#acceptsStale = calls.some(({ acceptsStale }) => acceptsStale);
@@ -87,7 +110,7 @@ class Planner {
   }
 
   /** Each fault at each call, with its position. */
-  *candidates(): Generator<Candidate> {
+  *candidates(): Generator<Placed> {
     const counts = new Map<string, number>();
     const count = (call: Call, trigger: object): number => {
       // A target with `*` matches the calls with a stable name too.
@@ -101,9 +124,21 @@ class Planner {
       const found = isEvent(call) ? this.#atEvent(call) : isWrite(call) ? this.#atWrite(call) : this.#atRead(call);
       for (const { fault, rank, like } of found) {
         const occurrence = fault.code === 409 || fault.event !== undefined ? special : any;
-        yield { fault: { ...fault, target: this.#targetOf(call), step: call.step, occurrence }, rank, like };
+        const placed = { ...fault, target: this.#targetOf(call), step: call.step, occurrence };
+        yield { fault: placed, rank, like, signature: this.#signatureOf(placed, call) };
       }
     }
+  }
+
+  /** The same for a fault at the same point of another scenario: the user's names are left out, and a step is named by its cause. */
+  #signatureOf({ type, code, target = '', occurrence, ...fault }: Fault, call: Call): string {
+    const causes = [fault.step, fault.restartStep ?? fault.releaseStep].map((step) =>
+      this.#causes.findLast((each) => each.step === step),
+    );
+    const own = this.#causes.filter(({ step }) => step > 0).map(({ name }) => name);
+    const name = own.reduce((text, each) => text.replace(`-${each}-`, '-*-'), `-${target.split('/')[1]}-`).slice(1, -1);
+    const steps = causes.map((each) => (call.step === 0 ? 'start' : each && `${each.verb}:${each.kind}`));
+    return [type, code, call.verb, targetOf(call, name), occurrence, ...steps].filter(Boolean).join(' ');
   }
 
   #targetOf(call: Call): string {
@@ -119,48 +154,43 @@ class Planner {
     return `${call.step} ${this.#siteOf(call)} ${call.scope}`;
   }
 
+  /** The same request, with no change by the operator in between. */
+  #repetitionOf(call: Call): string {
+    return `${this.#requestOf(call)} ${this.#changesBefore.get(call)}`;
+  }
+
   *#atRead(call: Call): Generator<Candidate> {
     if (!isRead(call)) return;
     const fault = { type: 'fail-read', verb: call.verb as Fault['verb'] } as const;
-    const request = this.#requestOf(call);
-    const index = this.#distinctReads.get(request)?.indexOf(call) ?? -1;
     // One library lists for all of the operator's informers.
-    if (this.#informerLists.has(call)) yield { fault, rank: 'repetition', like: 'informer' };
-    else yield { fault, rank: index > 1 ? 'status' : 'change', like: `${request} ${Math.max(index, 0)}` };
+    if (this.#informerLists.has(call)) {
+      yield { fault, rank: 'repetition', like: `informer ${this.#changesBefore.get(call)}` };
+      return;
+    }
+    const key = this.#repetitionOf(call);
+    const index = this.#distinctReads.get(key)?.indexOf(call) ?? -1;
+    // The first read decides what is created, and the last one can undo the most.
+    const reads = this.#reads.get(this.#requestOf(call)) ?? [];
+    const isOuter = [reads[0], reads.at(-1)].some((each) => each !== undefined && this.#repetitionOf(each) === key);
+    yield { fault, rank: isOuter && index <= 1 ? 'change' : 'status', like: `${key} ${Math.max(index, 0)}` };
   }
 
   *#atWrite(call: Call): Generator<Candidate> {
     const verb = call.verb as Fault['verb'];
-    const site = this.#siteOf(call);
-    const atSite = this.#changesBySite.get(site) ?? [];
-    const inStep = atSite.filter(({ step }) => step === call.step);
+    const inStep = (this.#changesBySite.get(this.#siteOf(call)) ?? []).filter(({ step }) => step === call.step);
     const rank = this.#rankOf(call, inStep);
-    // A write that changes nothing is like any other from its site, and so is a status update that the next one overwrites.
-    const isRedundant = call.effect === undefined || (isStatus(call) && inStep[0] !== call && inStep.at(-1) !== call);
-    const own = `${site} ${call.step} ${inStep.indexOf(call)}`;
-    const first = atSite[0] === undefined ? site : `${site} ${atSite[0].step} 0`;
-    const like = isRedundant ? first : own;
+    const like = `${this.#repetitionOf(call)} ${call.outcome} ${call.effect}`;
+    // After a write that changes nothing, the objects are as after the one before it.
+    const changesAfter = (this.#changesBefore.get(call) ?? 0) + (call.effect === undefined ? 0 : 1);
+    const state = `${call.step} ${changesAfter}`;
     const isCrashPoint = rank === 'create or delete';
-    yield {
-      fault: { type: 'restart', verb },
-      rank: isCrashPoint ? 'crash or stale state' : rank,
-      like: call.effect === undefined ? first : own,
-    };
+    yield { fault: { type: 'restart', verb }, rank: isCrashPoint ? 'crash or stale state' : rank, like: state };
+    yield { fault: { type: 'pause', verb }, rank, like: state };
     yield { fault: { type: 'lose-response', verb }, rank, like };
-    // A 500 hides an answer such as "already exists". A conflict is no such answer, since it depends on timing.
-    const isNewAnswer =
-      call.effect === undefined &&
-      !(call.isConditional && call.outcome === '409') &&
-      !atSite.some(({ outcome }) => outcome === call.outcome);
-    yield { fault: { type: 'refuse', code: 500, verb }, rank, like: isNewAnswer ? `${site}: ${call.outcome}` : like };
+    yield { fault: { type: 'refuse', code: 500, verb }, rank, like };
     if (call.isConditional) yield { fault: { type: 'refuse', code: 409, verb }, rank, like };
-    // A client library either retries a 429, or reports it like a 500.
-    yield {
-      fault: { type: 'refuse', code: 429, verb },
-      rank: isRedundant ? rank : 'status',
-      like: call.subresource === 'eviction' ? site : '',
-    };
-    yield { fault: { type: 'pause', verb }, rank: isCrashPoint ? 'change' : rank, like: isStatus(call) ? first : like };
+    // A client library either retries a 429, or reports it like the same request's 500.
+    yield { fault: { type: 'refuse', code: 429, verb }, rank, like: call.subresource === 'eviction' ? like : '' };
     if (this.#acceptsStale) yield* this.#staleLists(call, rank);
   }
 
@@ -248,21 +278,23 @@ const targetOf = ({ kind, subresource }: Call, name: string): string =>
 const byRank = (a: Candidate, b: Candidate): number => ranks.indexOf(a.rank) - ranks.indexOf(b.rank);
 
 /** Of equivalent faults, keeps the earliest of the best rank. */
-function merge(candidates: readonly Candidate[]): readonly Candidate[] {
+function merge(candidates: readonly Placed[]): readonly Placed[] {
   const keyOf = (each: Candidate): unknown =>
     each.like === undefined ? each : `${each.fault.type} ${each.fault.code} ${each.like}`;
   return Array.from(Map.groupBy(candidates.toSorted(byRank), keyOf).values()).flatMap((each) => each[0] ?? []);
 }
 
-/** Within a rank, it alternates between the types of fault. Within a type, the earliest comes first, or a seed decides. */
-function ordered(candidates: readonly Candidate[], seed: number): readonly Fault[] {
+/** The types of fault take turns. Within a type and rank, the earliest comes first, or a seed decides. */
+function ordered(candidates: readonly Placed[], seed: number): readonly Placed[] {
   const shuffled = candidates
     .map((candidate) => ({ candidate, key: seed === 0 ? '' : hashOf([seed, candidate.fault]) }))
-    .toSorted((a, b) => a.key.localeCompare(b.key));
-  return Array.from(Map.groupBy(shuffled, ({ candidate }) => `${candidate.rank} ${candidate.fault.type}`).values())
-    .flatMap((group) => group.map(({ candidate }, turn) => ({ candidate, turn })))
-    .toSorted((a, b) => byRank(a.candidate, b.candidate) || a.turn - b.turn)
-    .map(({ candidate }) => candidate.fault);
+    .toSorted((a, b) => byRank(a.candidate, b.candidate) || a.key.localeCompare(b.key))
+    .map(({ candidate }) => candidate);
+  const placeOf = ({ fault }: Candidate): number => typesInOrder.indexOf(fault.type);
+  return Array.from(Map.groupBy(shuffled, ({ fault }) => `${fault.type} ${fault.code}`).values())
+    .flatMap((group) => group.map((candidate, turn) => ({ candidate, turn })))
+    .toSorted((a, b) => a.turn - b.turn || placeOf(a.candidate) - placeOf(b.candidate))
+    .map(({ candidate }) => candidate);
 }
 
 function isTargeted({ target = '' }: Fault, targets: PlanOptions['targets']): boolean {
@@ -284,13 +316,21 @@ export function planTrials(options: PlanOptions): Plan {
   const { wanted = [], other = [] } = Object.groupBy(all, ({ fault }) =>
     isTargeted(fault, targets) ? 'wanted' : 'other',
   );
-  const faults = ordered(merge(wanted), seed);
+  const distinct = new Set(merge(wanted));
+  const covered = new Set(options.covered);
+  const priorityOf = (each: Placed): Trial['priority'] =>
+    distinct.has(each) ? (covered.has(each.signature) ? 'covered' : 'new') : 'merged';
+  const groups = Map.groupBy(wanted, priorityOf);
+  const trials = priorities.flatMap((priority) =>
+    ordered(groups.get(priority) ?? [], seed).map(({ fault, signature }) => ({ fault, signature, priority })),
+  );
   const omitted = [
     ...merge(other).map(({ fault }) => ({ reason: 'targets', replay: fault }) as const),
-    ...faults.filter((each) => !isInShard(each, shard)).map((replay) => ({ reason: 'shard', replay }) as const),
+    ...trials
+      .filter(({ fault, priority }) => priority !== 'merged' && !isInShard(fault, shard))
+      .map(({ fault }) => ({ reason: 'shard', replay: fault }) as const),
   ];
-  const own = faults.filter((each) => isInShard(each, shard));
-  return { faults: own, omitted, merged: all.length - own.length - omitted.length };
+  return { trials: trials.filter(({ fault }) => isInShard(fault, shard)), omitted };
 }
 
 /** The write that follows a fault's trigger in the same step of the fault-free run. */

@@ -1,7 +1,7 @@
 /** The recovery after a fault: the operator gets time to act on it, and then a held watch is released. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '@naru/component/poll';
-import { isEvent, isIncidental, isWrite, targetOf, type Call } from '../faults/fault.ts';
+import { isEvent, isIncidental, isRead, isWrite, targetOf, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import type { Operator } from '../faults/operator.ts';
 
@@ -28,7 +28,7 @@ export interface BaselineTiming {
   readonly knownIdleAfter: ReadonlySet<string>;
 }
 
-const isRequest = (call: Call): boolean => !isEvent(call) && !isIncidental(call.kind);
+export const isRequest = (call: Call): boolean => !isEvent(call) && !isIncidental(call.kind);
 
 /** An operator that has just opened a watch has no reason to go on. */
 export const WATCH_SIGNATURE = 'watch';
@@ -55,6 +55,34 @@ export async function untilSilent(operator: Operator, { silenceMs }: Pick<Baseli
   const isSilent = (): boolean => injector.inFlight === 0 && performance.now() >= injector.activeMs + silenceMs;
   // An operator that polls is never silent.
   await until(async () => isSilent() && (await operator.ready().then(isSilent)), RETRY_MS_MAX + silenceMs);
+}
+
+/** By verb and kind, the number of different requests that a step has after its last change. Names may vary, so they are counted. */
+export function lastPassOf(calls: readonly Call[], step: number): ReadonlyMap<string, number> {
+  const own = calls.filter((each) => each.step === step && (isRead(each) || isWrite(each)) && !isIncidental(each.kind));
+  const last = own.slice(own.findLastIndex(({ effect }) => effect !== undefined) + 1);
+  // Whether a write has a conflict depends on timing.
+  const usual = last.filter(({ isConditional, outcome }) => !(isConditional && outcome === '409'));
+  return new Map(
+    Array.from(
+      Map.groupBy(usual, ({ verb, kind, subresource }) => `${verb} ${kind} ${subresource}`),
+      ([key, each]) => [key, new Set(each.map(({ name, scope }) => `${name} ${scope}`)).size],
+    ),
+  );
+}
+
+/** Waits until the operator has repeated the requests that follow its last change in the baseline, or `isWanted` is false. */
+export async function untilLastPass(
+  { injector }: Operator,
+  { calls, patienceMs }: BaselineTiming,
+  isWanted: () => boolean,
+): Promise<void> {
+  const expected = [...lastPassOf(calls, injector.step)];
+  const isComplete = (): boolean => {
+    const found = lastPassOf(injector.calls, injector.step);
+    return expected.every(([key, count]) => (found.get(key) ?? 0) >= count);
+  };
+  await until(() => !isWanted() || isComplete(), patienceMs);
 }
 
 /** Waits for a request after the first `count` calls, for any kind or the given one. */

@@ -12,7 +12,7 @@ const FAULT_FREE_RUNS_MAX = 6;
 /** The bounds of the silence after which an operator has reacted to a fault. Between them, it is twice its slowest reaction. */
 const SILENCE_MS_MIN = 30;
 const SILENCE_MS_MAX = 500;
-const MISSED = 'no request or event of the operator concerned an object that the steps changed';
+const MISSED = 'no request of the operator concerned an object that the steps changed';
 
 export interface Reference extends Run {
   /** Whether an object has this name in every run. */

@@ -3,7 +3,7 @@ import { messageOf } from '@naru/component/message-of';
 import { until } from '@naru/component/poll';
 import type { EmbeddedSnapshot } from '@naru/embedded';
 import { ClusterError } from '@naru/testing-core';
-import type { CallContext } from '@naru/testing-core/worker';
+import type { CallContext, ScenarioHooks } from '@naru/testing-core/worker';
 import { stepName } from '../../names.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import { Operator, type OperatorOptions } from '../faults/operator.ts';
@@ -49,6 +49,7 @@ export interface Run extends Trace {
   readonly failure: RunFailure | undefined;
   readonly differences: readonly Difference[];
   readonly hasCrashed: boolean;
+  readonly hasShortenedSleep: boolean;
   /** Whether the scenario could not go on without the operator seeing each of its steps. That is no failure. */
   readonly needsEachStep: boolean;
   /** Whether the user's function is still running, so that no other run may follow. */
@@ -97,7 +98,13 @@ class Runner {
     context.scenario = { checkpoint: refuse, failed };
     this.#operator.restart();
     await this.#attempt('', async () => await this.#steps.end());
-    context.scenario = { checkpoint: async (timeoutMs) => await this.#checkpoint(timeoutMs), failed };
+    const isOver = (): boolean => hasFailed(this.#state) || context.scenario !== hooks;
+    const hooks: ScenarioHooks = {
+      checkpoint: async (timeoutMs) => await this.#checkpoint(timeoutMs),
+      sleep: async (ms) => await Promise.race([this.#steps.sleep(ms, isOver), failed]),
+      failed,
+    };
+    context.scenario = hooks;
     await this.#runUsers(
       'the scenario',
       async () => await scenario().catch((error: unknown) => this.#scenarioThrew(error)),
@@ -116,6 +123,8 @@ class Runner {
     const failure = hasFailed(this.#state) ? this.#state.failure : undefined;
     return {
       states: this.#steps.states,
+      afterSleeps: this.#steps.afterSleeps,
+      hasShortenedSleep: this.#steps.hasShortenedSleep,
       watched: this.#steps.watched,
       calls,
       reactionMs: injector.reactionMs,

@@ -1,4 +1,5 @@
 /** Ends each step of a run: waits for the operator and its recovery, and compares the objects with the fault-free run. */
+import { setTimeout as delay } from 'node:timers/promises';
 import { ClusterError, type Fault } from '@naru/testing-core';
 import { stepName, type Names } from '../../names.ts';
 import { isWrite, type Call } from '../faults/fault.ts';
@@ -8,8 +9,10 @@ import type { Difference, State } from './comparison.ts';
 import { converge, stateOf, type ConvergenceOptions, type Idleness, type Judge } from './convergence.ts';
 import type { History } from './history.ts';
 import {
+  isRequest,
   lastRequestSignature,
   recover,
+  untilLastPass,
   untilSilent,
   untilWatching,
   watchedBy,
@@ -19,6 +22,7 @@ import type { MultiStepFault } from './multi-step-fault.ts';
 
 /** An operator that watches, has written nothing and has been silent for this long has finished its start. */
 const START_SILENCE_MS = 500;
+const SLEEP_POLL_MS = 100;
 /** Stands for the start of an operator that finds its objects already there. */
 const RESTART_SIGNATURE = 'restart';
 
@@ -26,6 +30,8 @@ const RESTART_SIGNATURE = 'restart';
 export interface Trace {
   /** The objects after each step. */
   readonly states: readonly State[];
+  /** The objects after each of the scenario's sleeps. */
+  readonly afterSleeps: readonly State[];
   /** The kinds that the operator watches after its start. */
   readonly watched: ReadonlySet<string>;
   readonly calls: readonly Call[];
@@ -36,6 +42,8 @@ export interface StepOptions extends ConvergenceOptions {
   readonly knownIdleAfter: Set<string>;
   /** Whether a step with a fault waits for late damage even after a request in `knownIdleAfter`. */
   readonly isPatient: boolean;
+  /** Whether a trial's sleep may end once the objects match. It turns out false if a scenario sleeps for something else. */
+  readonly sleeps: { mayEndEarly: boolean };
   /** Undefined for the first run. */
   readonly reference?:
     | (Trace & { readonly isStable?: BaselineTiming['isStable']; readonly history?: History })
@@ -75,14 +83,16 @@ export class StepError extends ClusterError {
 
 export class Steps {
   readonly states: State[] = [];
+  readonly afterSleeps: State[] = [];
   readonly idleness: Idleness[] = [];
+  hasShortenedSleep = false;
   watched: Trace['watched'] = new Set();
   readonly #options: StepOptions;
   readonly #operator: Operator;
   readonly #multiStep: MultiStepFault | undefined;
   readonly #timing: BaselineTiming;
-  /** The fields that have differed for the whole patience. A run without faults does not wait for them again. */
-  readonly #varyingFields = new Set<string>();
+  /** The fields and objects that have differed for the whole patience. A run without faults does not wait for them again. */
+  readonly #varying = new Set<string>();
   #recovery: Recovery = { name: 'no fault' };
 
   constructor(operator: Operator, multiStep: MultiStepFault | undefined, options: StepOptions) {
@@ -113,6 +123,25 @@ export class Steps {
   async idle(): Promise<void> {
     // The step's own call of `ready` reports an operator that has failed.
     if (this.#recovery.name !== 'no fault') await this.#recovery.recover().catch(() => undefined);
+  }
+
+  async sleep(ms: number, isOver: () => boolean): Promise<void> {
+    const { cluster, journal, reference, faults = [], isPatient, sleeps, timeoutMs } = this.#options;
+    const mayEndEarly = faults.length > 0 && !isPatient && sleeps.mayEndEarly;
+    const expected = mayEndEarly ? reference?.afterSleeps[this.afterSleeps.length] : undefined;
+    const matches = (): boolean =>
+      expected !== undefined && this.#differences(expected, stateOf(this.#operator, journal)).length === 0;
+    const endMs = performance.now() + ms;
+    for (let leftMs = ms; leftMs > 0 && !isOver(); leftMs = endMs - performance.now()) {
+      await delay(Math.min(leftMs, SLEEP_POLL_MS));
+      if (!matches()) continue;
+      await cluster.settle({ timeout: timeoutMs });
+      await untilSilent(this.#operator, this.#timing);
+      if (!matches()) continue;
+      this.hasShortenedSleep ||= performance.now() < endMs;
+      break;
+    }
+    this.afterSleeps.push(stateOf(this.#operator, journal));
   }
 
   /** @throws StepError if the objects differ or keep changing, and ClusterError if the operator has failed */
@@ -165,7 +194,16 @@ export class Steps {
     const needsSilence = faults.length === 0 || injector.faults.some(isNear) || this.#multiStep?.skipped !== undefined;
     if (reference !== undefined && needsSilence) {
       const { length } = injector.calls;
-      await untilSilent(this.#operator, this.#timing);
+      // The next pass of an operator that polls or requeues belongs to this step.
+      const isDue = ({ fault, trigger }: ArmedFault): boolean =>
+        trigger === undefined && (fault.step ?? index) === index;
+      await untilLastPass(this.#operator, this.#timing, () => faults.length === 0 || injector.faults.some(isDue));
+      // An operator that had nothing to do in this step of the baseline has nothing to repeat.
+      if (
+        this.#isRecovering ||
+        [...injector.calls, ...reference.calls].some((each) => each.step === index && isRequest(each))
+      )
+        await untilSilent(this.#operator, this.#timing);
       if (injector.calls.length > length || this.#isRecovering) state = await this.#converge(step);
     }
     return state;
@@ -181,7 +219,7 @@ export class Steps {
       const { message = `the objects differ from the run without faults ${when}` } = failure;
       throw new StepError(message, failure.differences);
     }
-    for (const { label, path } of differences) if (path !== undefined) this.#varyingFields.add(`${label}:${path}`);
+    for (const { label, path } of differences) this.#varying.add(`${label}:${path}`);
     if (idleness !== undefined) this.idleness.push(idleness);
     if (idleness !== undefined && differences.length === 0)
       for (const each of this.#signatures()) knownIdleAfter.add(each);
@@ -212,7 +250,7 @@ export class Steps {
     return comparison
       .differences(expected, state)
       .filter(({ label, path, isSkippedRollout }) =>
-        faults.length > 0 ? isSkippedRollout !== true : !this.#varyingFields.has(`${label}:${path}`),
+        faults.length > 0 ? isSkippedRollout !== true : !this.#varying.has(`${label}:${path}`),
       );
   }
 

@@ -74,6 +74,7 @@ export async function runTrials(
   const happened = faults.filter((each) => hasHappened(first, each)).toReversed();
   const [latest = faults[0] as Fault, ...earlier] = happened;
   if (isReplay || first.isAbandoned) return await blame('failed', latest, first);
+  const interrupted = { outcomes: faults.map((): Outcome => ({ type: 'interrupted' })), isAbandoned: false };
   let isRefuted = happened.length === 0;
   let repetitions = 0;
   // Each suspect runs alone, and waits longer than the first time, which on a busy machine may have been too short.
@@ -85,9 +86,17 @@ export async function runTrials(
       patienceMs: 2 * options.patienceMs,
       silenceMs: 2 * repetitions * silenceMs,
     });
+    // The runs without faults have agreed on these fields by chance.
+    const isVarying = again.differences.length > 0 && again.differences.every(({ path }) => path !== undefined);
+    if (isVarying && !hasHappened(again, fault) && options.comparison.learnFields(again.differences))
+      return interrupted;
     if (again.failure !== undefined) return await blame('failed', fault, again);
     // A repetition that the fault has missed refutes nothing.
     isRefuted ||= fault === latest && hasHappened(again, fault);
+  }
+  if (isRefuted && first.hasShortenedSleep) {
+    options.sleeps.mayEndEarly = false;
+    return interrupted;
   }
   return await blame(isRefuted ? 'unconfirmed' : 'failed', latest, first);
 }

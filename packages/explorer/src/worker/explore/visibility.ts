@@ -1,6 +1,6 @@
 /** Finds out whether the operator has noticed the scenario. If it has not, the trials prove nothing. */
 import type { Stored } from '@naru/api';
-import { isIncidental, watchedNamespaces, type Call } from '../faults/fault.ts';
+import { isIncidental, isRead, isWrite, watchedNamespaces, type Call } from '../faults/fault.ts';
 import type { State } from './comparison.ts';
 
 type Changes = Pick<State, 'changed' | 'deleted'>;
@@ -19,10 +19,13 @@ const concerns = ({ kind, name, namespace = '' }: Call, object: Stored): boolean
   ['', object.metadata.name].includes(name) &&
   ['', object.metadata.namespace].includes(namespace);
 
-/** A scenario without changes tests only the operator's start, which is a test only if that changes something. */
+/**
+ * Receiving an event is no reaction: the object may be of another class or shard. A scenario without changes tests only the
+ * operator's start, which is a test only if that changes something.
+ */
 export function hasMissed(calls: readonly Call[], changes: readonly Stored[]): boolean {
   if (changes.length === 0) return calls.every(({ effect, kind }) => effect === undefined || isIncidental(kind));
-  const later = calls.filter(({ step, verb, kind }) => step > 0 && verb !== 'watch' && !isIncidental(kind));
+  const later = calls.filter((each) => each.step > 0 && (isRead(each) || isWrite(each)) && !isIncidental(each.kind));
   return !later.some((call) => changes.some((each) => concerns(call, each)));
 }
 
