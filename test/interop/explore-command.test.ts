@@ -36,9 +36,10 @@ await t.test('the installed command explores an operator from its manifests', { 
 
   async function explore(
     rest: string,
+    tests = 'recreate',
   ): Promise<{ code: number; stdout: string; stderr: string; report: Report; junit: string }> {
     const result = await shell(
-      `naru explore recreate --install install.yaml --json report.json --junit report.xml ${rest}`,
+      `naru explore ${tests} --install install.yaml --json report.json --junit report.xml ${rest}`,
     );
     const take = async (name: string): Promise<string> => {
       const text = await readFile(user.path('project', name), 'utf8').catch(() => assert.fail(result.stderr));
@@ -64,6 +65,15 @@ await t.test('the installed command explores an operator from its manifests', { 
   await t.test('the planted bug passes as an ordinary test', async (t) => {
     const { code, stdout, stderr, report } = await explore('--faults none -- ./manager --trust-cache');
     t.match({ code, report }, { code: 0, report: { ok: true } }, 'it passes', { stdout, stderr });
+  });
+
+  await t.test('a sample is enough to find the planted bug, and the correct operator passes on it', async (t) => {
+    const faulty = await explore('--budget failures=1 -- ./manager --trust-cache', 'samples');
+    t.match(faulty, { code: 1, stdout: /^ +delete Secret\/default\.one: 200 {3}<- the damage$/mu });
+    t.match(await explore('--budget trials=30 -- ./manager', 'samples'), {
+      code: 0,
+      stdout: /^0 of \d+ trials failed/mu,
+    });
   });
 
   await t.test('the planted bug is found, and the printed command replays it', async (t) => {
