@@ -278,17 +278,13 @@ await t.test('a kind that the operator writes only after a fault keeps its usual
   ]);
 });
 
-await t.test(
-  'a list in a string whose order varies without faults may have any order, in any object of its kind',
-  async (t) => {
-    const hosts = (a: string, b: string): State =>
-      state([object('Secret/a', { hosts: a }), object('Secret/b', { hosts: b })]);
-    const faultFree = [hosts('x,y', 'v,w'), hosts('y,x', 'v,w')] as const;
-    t.strictSame(compare(faultFree, hosts('x,y', 'w,v')), []);
-    t.strictSame(compare(faultFree, hosts('x,z', 'v,w')), ['Secret/a:hosts is "x,z" instead of "y,x"']);
-    t.equal(compare([faultFree[0]], hosts('y,x', 'v,w')).length, 1, 'otherwise the order counts');
-  },
-);
+await t.test('the order of a comma-separated list is not compared, but that of other text is', async (t) => {
+  const differencesOf = (a: string, b: string): string[] =>
+    compare([one('Secret/a', { hosts: a })], one('Secret/a', { hosts: b }));
+  t.strictSame(differencesOf('x,y', 'y,x'), []);
+  t.strictSame(differencesOf('x,y', 'x,z'), ['Secret/a:hosts is "x,z" instead of "x,y"']);
+  t.equal(differencesOf('primary: a,replica: b', 'replica: b,primary: a').length, 1);
+});
 
 await t.test('an error condition counts only while it holds', async (t) => {
   const having = (...conditions: readonly object[]): State => one('Ferry/a', { status: { conditions } });

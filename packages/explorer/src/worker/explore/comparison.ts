@@ -28,8 +28,6 @@ export interface Difference {
   readonly surplus?: number;
   /** A Deployment has had fewer rollouts, since a fault has let the operator skip an intermediate template. That is no damage. */
   readonly isSkippedRollout?: true;
-  /** The values are lists in one string, and differ only in their order. */
-  readonly isReordered?: true;
   readonly text: string;
 }
 
@@ -121,18 +119,15 @@ const isLowerRevision = (path: string, [wanted]: readonly string[], [found]: rea
   path === 'metadata.annotations.deployment.kubernetes.io/revision' &&
   Number(found?.replaceAll('"', '')) < Number(wanted?.replaceAll('"', ''));
 
-const sortedItems = (values: readonly string[]): string =>
-  values
-    .join()
-    .split(/[\s,;"]+/u)
-    .toSorted()
-    .join();
+/** Go iterates over a map in a random order, which several runs without faults can share by chance. */
+const sortedItems = (value: string): string =>
+  /^"[^\s"]*"$/u.test(value) ? `"${value.slice(1, -1).split(',').toSorted().join()}"` : value;
 
 export class Comparison {
   /** The fields that differed between fault-free runs, as `LABEL:PATH`. */
   readonly learned = new Set<string>();
-  /** As `KIND:PATH`, the strings whose items were in another order in some fault-free run. Any run may have them so. */
-  readonly #unordered = new Set<string>();
+  /** In the same form, the comma-separated lists whose items have been in another order. */
+  readonly #reordered = new Set<string>();
   /** The user's rules. */
   readonly #ignore: ReadonlySet<string>;
   readonly #initial: (key: string) => Observed | undefined;
@@ -155,13 +150,16 @@ export class Comparison {
     this.#stable = this.#stable?.intersection(names) ?? names;
   }
 
-  /** Ignores the fields of these differences from now on, or only their order. @returns whether any of them is new */
+  /** For the report. */
+  get ignored(): string[] {
+    return [...this.learned, ...Array.from(this.#reordered, (each) => `${each} (only the order of its items)`)];
+  }
+
+  /** Ignores the fields of these differences from now on. @returns whether any of them is new */
   learnFields(differences: readonly Difference[]): boolean {
-    const known = this.learned.size + this.#unordered.size;
-    for (const { label, path, isReordered } of differences)
-      if (isReordered) this.#unordered.add(`${kindOf(label)}:${path}`);
-      else this.learned.add(`${label}:${path}`);
-    return this.learned.size + this.#unordered.size > known;
+    const { size } = this.learned;
+    for (const { label, path } of differences) this.learned.add(`${label}:${path}`);
+    return this.learned.size > size;
   }
 
   /** Whether a field differs between fault-free runs. */
@@ -219,8 +217,10 @@ export class Comparison {
     }
     const differing = [...new Set([...wanted.fields.keys(), ...found.fields.keys()])].flatMap((path) => {
       const [a = [], b = []] = [wanted, found].map(({ fields }) => fields.get(path)?.toSorted());
-      const isSame = this.#unordered.has(`${kind}:${path}`) ? sortedItems(a) === sortedItems(b) : a.join() === b.join();
-      return isSame || this.isVarying(label, path) || this.isExcluded(label, path) ? [] : { path, a, b };
+      if (a.join() === b.join() || this.isVarying(label, path) || this.isExcluded(label, path)) return [];
+      if (a.map(sortedItems).join('\n') !== b.map(sortedItems).join('\n')) return { path, a, b };
+      this.#reordered.add(`${label}:${path}`);
+      return [];
     });
     // A map that has lost one key and gained another has varying keys. The next run would have yet another.
     const parentsOf = (side: 'a' | 'b'): ReadonlySet<string> =>
@@ -230,7 +230,6 @@ export class Comparison {
       label,
       path: (a.length === 0 || b.length === 0 ? ancestorsOf(path).find((each) => maps.has(each)) : undefined) ?? path,
       ...(isLowerRevision(path, a, b) && { isSkippedRollout: true as const }),
-      ...(sortedItems(a) === sortedItems(b) && { isReordered: true as const }),
       text:
         path === CREATED
           ? `${label}${where} was created ${show(b)} instead of ${show(a)}`.replaceAll('"', '')

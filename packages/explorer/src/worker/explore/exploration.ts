@@ -150,7 +150,7 @@ async function beginExploration(
   context.exploration = {
     async runTrials(faults) {
       const result = await runTrials(base, reference, faults, options.replay !== undefined);
-      return { ...result, ignored: [...comparison.learned], elapsedMs: performance.now() - startMs };
+      return { ...result, ignored: comparison.ignored, elapsedMs: performance.now() - startMs };
     },
     end: async () => await running.disposeAsync(),
   };
@@ -158,7 +158,7 @@ async function beginExploration(
   return {
     ...plan,
     missedScenario: reference.missedScenario,
-    ignored: [...comparison.learned],
+    ignored: comparison.ignored,
     warnings: [...(standIn?.warnings ?? []), ...reference.warnings],
     budget: { ...counts, series: options.series, timeMs: time === undefined ? undefined : timeoutMsOf(time) },
     elapsedMs: performance.now() - startMs,
