@@ -288,7 +288,13 @@ await t.test('the order of a comma-separated list is not compared, but that of o
 
 await t.test('an error condition counts only while it holds', async (t) => {
   const having = (...conditions: readonly object[]): State => one('Ferry/a', { status: { conditions } });
-  t.strictSame(compare([having()], having({ type: 'Failed', status: 'False', message: 'a conflict' })), []);
+  t.strictSame(
+    compare(
+      [having()],
+      having({ type: 'Failed', status: 'False', message: 'a conflict' }, { type: 'Pending', status: 'False' }),
+    ),
+    [],
+  );
   t.strictSame(
     compare([having({ type: 'Failed', status: 'False' })], having({ type: 'Failed', status: 'True' })).length > 0,
     true,

@@ -338,3 +338,11 @@ await t.test(
     t.equal(new Schedule(trials, { timeMs: 15, series }, 20).take().length, 0, "but not beyond the suite's end");
   },
 );
+
+await t.test("after a failure, the same fault at the kind's other objects waits", async (t) => {
+  const faults = ['Secret/a', 'Secret/b', 'Service/a'].map((target) => at(1, 'refuse', { target }));
+  const outcomesOf = ([i]: readonly number[]): Outcome[] => [
+    i === 0 ? { type: 'failed', failure } : { type: 'passed' },
+  ];
+  t.strictSame(runAll(faults, outcomesOf).runs, ['0', '2', '1']);
+});

@@ -60,8 +60,13 @@ function canFollow(earlier: Fault, later: Fault): boolean {
 }
 
 /** Whether two faults would probably find the same bug. */
-const isSimilar = (a: Fault, b: Fault): boolean =>
-  a.step === b.step && (a.type === 'stale-list' ? b.type === a.type : a.verb === b.verb && a.target === b.target);
+function isSimilar(a: Fault, b: Fault): boolean {
+  if (a.step !== b.step) return false;
+  if (a.type === 'stale-list') return b.type === a.type;
+  const [kind, other] = [a, b].map(({ target }) => target?.split('/')[0]);
+  // One loop often handles all objects of a kind.
+  return a.verb === b.verb && (a.target === b.target || (a.type === b.type && kind === other));
+}
 
 export class Schedule {
   readonly #plan: readonly Trial[];

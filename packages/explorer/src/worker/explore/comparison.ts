@@ -74,11 +74,11 @@ function isGenerated({ name, generateName = '' }: Stored['metadata']): boolean {
 
 type Leaf = readonly [path: string, value: unknown];
 
-export const failureWord = /error|fail|degraded/iu;
-
-/** Whether an error condition is there at all, and its reason and message, only tell of an error that is over. */
-const isClearedError = (condition: unknown): boolean =>
-  isJsonObject(condition) && condition['status'] === 'False' && failureWord.test(String(condition['type']));
+/** Whether such a condition is there at all, and its reason and message, only tell of a state that is over. */
+const isCleared = (condition: unknown): boolean =>
+  isJsonObject(condition) &&
+  condition['status'] === 'False' &&
+  /error|fail|degraded|pending/iu.test(String(condition['type']));
 
 /** Conditions are keyed by type and finalizers sorted, since their order depends on timing. */
 function* walk(value: unknown, path: string): Generator<Leaf> {
@@ -87,7 +87,7 @@ function* walk(value: unknown, path: string): Generator<Leaf> {
     const items: readonly unknown[] = path === 'metadata.finalizers' ? (value as string[]).toSorted() : value;
     for (const [index, item] of items.entries()) {
       const type = path.endsWith('.conditions') && isJsonObject(item) ? item['type'] : undefined;
-      if (type !== undefined && isClearedError(item)) continue;
+      if (type !== undefined && isCleared(item)) continue;
       yield* walk(item, `${path}[${typeof type === 'string' ? type : index}]`);
     }
   } else if (isJsonObject(value))

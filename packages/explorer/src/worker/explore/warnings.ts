@@ -1,13 +1,13 @@
 /** Signs that an operator is not healthy even without faults. It may then never reach a state that the trials could be compared with. */
 import type { Stored } from '@naru/api';
 import { describeCall, isEvent, isIncidental, type Call } from '../faults/fault.ts';
-import { failureWord } from './comparison.ts';
 import { errorLine, linesOf } from './output.ts';
 import type { Run } from './run.ts';
 
 /** An error that comes this often after the last progress of a step is being retried in vain. */
 const REPETITIONS_MIN = 2;
 const MESSAGE_CHARACTERS_MAX = 200;
+const failureWord = /error|fail|degraded/iu;
 
 interface Status {
   readonly phase?: unknown;
