@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Cancel, Clock, Logger } from '@naru/component';
+import type { Clock, Logger } from '@naru/component';
 import {
   ConsensusError,
   MemberRemovedError,
@@ -30,6 +30,7 @@ import { PendingReads } from './pending-reads.ts';
 import { ConfChangePendingError, PendingProposals } from './proposals.ts';
 import { checkReconfiguration } from './reconfiguration.ts';
 import { Snapshotter, type StoredSnapshots } from './snapshotter.ts';
+import { Ticker } from './ticker.ts';
 
 /** Injectable sources of time, randomness and event loop scheduling. */
 export interface MemberPorts {
@@ -96,7 +97,9 @@ export class Member<R> implements Consensus<R> {
   readonly #heardFrom = new Set<bigint>();
   #fail!: (error: Error) => void;
   #failure: Error | undefined;
-  #cancelTick: Cancel | undefined;
+  readonly #ticker: Ticker;
+  /** The latest heartbeat: the leader's count of reads, and whether it came after the previous tick. */
+  #heartbeat = { round: 0, isRecent: false };
   /** The age of the current WAL write, in ticks, so that a stall of this process is not blamed on the disk. */
   #walWrite: { readonly since: number | undefined; ticks: number } = { since: undefined, ticks: 0 };
   #ticks = 0;
@@ -110,6 +113,7 @@ export class Member<R> implements Consensus<R> {
   constructor(options: MemberOptions<R>) {
     this.#options = options;
     this.#raft = options.raft;
+    this.#ticker = new Ticker(options.ports.clock, options.tickMs, () => this.#tick());
     const { random } = options.ports;
     const instance = BigInt(Math.floor(random() * 2 ** 32)) * 2n ** 32n + BigInt(Math.floor(random() * 2 ** 32));
     this.#proposals = new PendingProposals(instance);
@@ -155,6 +159,7 @@ export class Member<R> implements Consensus<R> {
         this.#wake();
       },
       unreachable: (id) => {
+        this.#ticker.noteActivity();
         this.#drive(() => this.#raft.reportUnreachable(id));
         this.#wake();
       },
@@ -172,7 +177,7 @@ export class Member<R> implements Consensus<R> {
       }),
     });
     this.#membershipChanged();
-    this.#tickLater();
+    this.#ticker.start();
     // A single-member cluster need not wait for an election timeout.
     if (this.#raft.memberIds.length === 1) this.#raft.campaign();
     else this.#raft.shortenFirstElectionTimeout();
@@ -215,6 +220,7 @@ export class Member<R> implements Consensus<R> {
   propose(command: Uint8Array, options: ProposeOptions): Promise<R> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
+    this.#ticker.noteActivity();
     const result = this.#proposals.add('normal', (id) => encodeCommand(id, command), options);
     this.#wake();
     return result;
@@ -223,6 +229,7 @@ export class Member<R> implements Consensus<R> {
   readIndex(options: { readonly signal: AbortSignal }): Promise<void> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
+    this.#ticker.noteActivity();
     const result = this.#reads.add(options.signal);
     this.#wake();
     return result;
@@ -286,7 +293,7 @@ export class Member<R> implements Consensus<R> {
   async #dispose(): Promise<void> {
     await this.tryTransferLeadership();
     this.#stop.abort();
-    this.#cancelTick?.();
+    this.#ticker.stop();
     this.#proposals.rejectAll('stopped');
     this.#reads.rejectAll('stopped');
     await this.#options.transport[Symbol.asyncDispose]();
@@ -308,18 +315,22 @@ export class Member<R> implements Consensus<R> {
     cancel();
   }
 
-  #tickLater(): void {
-    this.#cancelTick = this.#options.ports.clock.after(this.#options.tickMs, () => {
-      if (this.#isStopped) return;
-      this.#tickLater();
-      this.#drive(() => {
-        this.#raft.tick();
-        this.#reads.tick();
-        this.#transferIfDiskStalled();
-        if (++this.#ticks % MEASURE_TICKS === 0) this.#snapshotter.reclaim();
-      });
-      this.#wake();
+  /** @returns whether it was a quiet tick */
+  #tick(): boolean {
+    this.#drive(() => {
+      this.#raft.tick();
+      this.#reads.tick();
+      this.#transferIfDiskStalled();
+      if (++this.#ticks % MEASURE_TICKS === 0) this.#snapshotter.reclaim();
     });
+    this.#wake();
+    // A leader that falls silent under load must not make its followers idle.
+    const isLeaderQuiet = this.#raft.isLeader || this.#heartbeat.isRecent;
+    this.#heartbeat.isRecent = false;
+    const isWaiting =
+      this.#raft.leaderId === NONE || this.#proposals.size > 0 || this.#options.wal.writingSince !== undefined;
+    if (isWaiting) this.#ticker.noteActivity();
+    return isLeaderQuiet;
   }
 
   /**
@@ -346,6 +357,10 @@ export class Member<R> implements Consensus<R> {
     if (this.#isStopped || membership.isRemoved(from)) return;
     const isPromise = type === 'MsgAppResp' || type === 'MsgVoteResp' || type === 'MsgVote';
     if (isPromise && membership.get(from) !== undefined) this.#heardFrom.add(from);
+    const isRoutine =
+      type === 'MsgHeartbeatResp' || (type === 'MsgHeartbeat' && message.round === this.#heartbeat.round);
+    if (type === 'MsgHeartbeat') this.#heartbeat = { round: message.round, isRecent: true };
+    if (!isRoutine) this.#ticker.noteActivity();
     this.#drive(() => this.#raft.step(message));
   }
 
@@ -536,7 +551,7 @@ export class Member<R> implements Consensus<R> {
     this.#failure = error instanceof Error ? error : new Error('member failed', { cause: error });
     if (error instanceof MemberRemovedError) this.#options.logger.warn(error.message);
     else this.#options.logger.fatal({ err: error }, 'member failed');
-    this.#cancelTick?.();
+    this.#ticker.stop();
     this.#stop.abort();
     this.#proposals.rejectAll('storage', error);
     this.#reads.rejectAll('storage', error);

@@ -26,7 +26,7 @@ export const TO_HEADER = 'x-raft-to';
 export const PEER_URLS_HEADER = 'x-peerurls';
 
 /** Interval between pings. They are sent even on a busy stream, because only pings get a response on the same connection. */
-export const KEEPALIVE_INTERVAL_MS = 1000;
+export const KEEPALIVE_INTERVAL_MS = 2000;
 /** Either side closes a stream after receiving nothing for this long. */
 export const KEEPALIVE_TIMEOUT_MS = 5000;
 

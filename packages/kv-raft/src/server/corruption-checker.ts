@@ -17,7 +17,7 @@ const CAUGHT_UP_POLL_MS = 1000;
 /** Maximum fraction of time that periodic checks spend hashing. A large store is therefore checked less often. */
 export const HASHING_SHARE_MAX = 0.01;
 /** Interval at which the leader looks for alarms of removed members. */
-const REMOVED_POLL_MS = 250;
+const REMOVED_POLL_MS = 2000;
 /** The member ID of a CORRUPT alarm when hashes differ but none has a majority. */
 const UNKNOWN_MEMBER = 0n;
 

@@ -11,6 +11,7 @@ import { emptyReport } from '../../src/peer/discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
 import { registerPeerMetrics } from '../../src/peer/peer-metrics.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
+import { KEEPALIVE_INTERVAL_MS } from '../../src/peer/peer-protocol.ts';
 
 const handlers = {
   messages: () => undefined,
@@ -88,9 +89,9 @@ await t.test('a stream stays open when each ping coincides with a message in fli
   await receiver.start({ ...handlers, messages: ({ length }) => (received += length) });
   sender.setPeers([{ id: 2n, peerUrls: [`http://127.0.0.1:${receiver.ports[0]}`] }]);
   await eventually(() => sender.activeSince(2n) !== undefined);
-  for (let second = 1; second <= 8; second++) {
-    await clock.advance(1000);
-    await eventually(() => losses > 0 || received >= second);
+  for (let ping = 1; ping <= 8; ping++) {
+    await clock.advance(KEEPALIVE_INTERVAL_MS);
+    await eventually(() => losses > 0 || received >= ping);
   }
   t.equal(losses, 0);
   const sent = sender.peerStats.get(2n);
