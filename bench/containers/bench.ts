@@ -23,7 +23,7 @@ const sizes = [
   { name: '20-pods', count: 20, rounds: 3 },
   { name: '100-pods', count: 100, rounds: 1 },
 ] as const;
-const burstTarget = { must: { kind: 'at most', ratio: 1.25 } } as const;
+const startTarget = { must: { kind: 'at most', ratio: 1.25 } } as const;
 const names = [...sizes.map(({ name }) => name), 'idle'];
 
 const usage = `usage: npm run bench -- containers [--quick] [--only NAME[,NAME…]]
@@ -165,7 +165,7 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
     const { plain = Number.NaN, secured = Number.NaN } = theirs[i] ?? {};
     const ours = { unit: 'ms', ours: median(figures) };
     rows.push(
-      { work, ...ours, theirs: plain, ...(count === 20 ? burstTarget : {}) },
+      { work, ...ours, theirs: plain, ...(count <= 20 ? startTarget : {}) },
       { work: '  with the same security contexts in the CRI calls', ...ours, theirs: secured },
     );
   }

@@ -157,7 +157,11 @@ export class PolicyEnforcer implements AsyncDisposable {
     const failed = (error: unknown): void =>
       logger.warn({ err: error }, 'failed to watch sandbox addresses; new pods wait until their status has an address');
     try {
-      watchSandboxAddresses(stateFile, () => this.#changed(), signal).on('error', failed);
+      // A pod is waiting, so there is no delay while syncs are cheap.
+      watchSandboxAddresses(stateFile, () => this.#changed(this.#debounceMs - DEBOUNCE.minMs), signal).on(
+        'error',
+        failed,
+      );
     } catch (error) {
       failed(error);
     }
@@ -176,9 +180,9 @@ export class PolicyEnforcer implements AsyncDisposable {
   }
 
   /** The only way to a write. Before the informers have synced, the caches would say that there are no policies. */
-  #changed(): void {
+  #changed(delayMs = this.#debounceMs): void {
     if (this.#isStopped || this.#cancelSync !== undefined || !this.#informers.every((each) => each.hasSynced)) return;
-    this.#cancelSync = this.#options.clock.after(this.#debounceMs, () => {
+    this.#cancelSync = this.#options.clock.after(delayMs, () => {
       this.#cancelSync = undefined;
       void this.#writer.commit();
     });

@@ -5,7 +5,9 @@ import { specOf } from '../plan/pod-spec.ts';
 import { isStaticPod } from '../plan/static-pod.ts';
 import type { PodRecorder } from './pod-events.ts';
 
-const POLL_MS = 20;
+/** kube-proxy usually answers within a few milliseconds. */
+const POLL_MS = 2;
+const SLOW_POLL_MS = 20;
 /** The limit of one wait, after which the pod's worker checks for other changes and asks again. */
 const WAIT_MS_MAX = 10_000;
 /**
@@ -86,7 +88,9 @@ export class NetworkPolicyGate {
         break;
       }
       // Poll less often as the wait grows, because a stopped kube-proxy can hold up many pods.
-      await clock.sleep(Math.max(POLL_MS, waitedMs / 10), { signal }).catch(() => undefined);
+      await clock
+        .sleep(Math.max(POLL_MS, Math.min(waitedMs / 2, SLOW_POLL_MS), waitedMs / 10), { signal })
+        .catch(() => undefined);
     }
     return false;
   }
