@@ -1,4 +1,4 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 
 const TICKS_PER_SECOND = 100;
 
@@ -42,4 +42,20 @@ export async function peakGrowthMiBOf(pid: number | undefined, work: () => Promi
 export async function proportionalMiBOf(pid: number | undefined): Promise<number> {
   const rollup = await readFile(`/proc/${pid ?? 0}/smaps_rollup`, 'utf8').catch(() => '');
   return Number(/^Pss:\s+(\d+) kB$/mu.exec(rollup)?.[1] ?? Number.NaN) / 1024;
+}
+
+/** The bytes that a process has caused to be written to disk so far. */
+export async function writtenBytesOf(pid: number | undefined): Promise<number> {
+  const io = await readFile(`/proc/${pid ?? 0}/io`, 'utf8').catch(() => '');
+  return Number(/^write_bytes: (\d+)$/mu.exec(io)?.[1] ?? Number.NaN);
+}
+
+/** How often the threads of a process have gone to sleep so far. */
+export async function wakeupsOf(pid: number | undefined): Promise<number> {
+  const threads = await readdir(`/proc/${pid ?? 0}/task`).catch(() => []);
+  const counts = threads.map(async (thread) => {
+    const status = await readFile(`/proc/${pid ?? 0}/task/${thread}/status`, 'utf8').catch(() => '');
+    return Number(/^voluntary_ctxt_switches:\s+(\d+)$/mu.exec(status)?.[1] ?? 0);
+  });
+  return (await Promise.all(counts)).reduce((total, each) => total + each, 0);
 }

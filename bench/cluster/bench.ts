@@ -3,18 +3,14 @@ import { ProcessCluster } from '@naru/testkit';
 import type { Bench } from '../bench.ts';
 import { print } from '../machine.ts';
 import type { Row, Target } from '../row.ts';
-import { comparePods, compareStarts } from './commit-comparison.ts';
-import { measureFailover } from './failover.ts';
+import { compareFailovers, compareIdle, comparePods, compareStarts, type Comparison } from './commit-comparison.ts';
 import { deployHollowPods } from './hollow-pods.ts';
-import { measureIdle } from './idle.ts';
 import { measurePodWork } from './pod-work.ts';
 import { measureSecrets } from './secrets.ts';
 import { measureCreates, measurePuts } from './writes.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 18_200;
-/** The release that the targets of `start` and `pods` refer to. */
-const RELEASE = '0.1.0-2';
 
 /** How long and how often. */
 interface Effort {
@@ -33,14 +29,25 @@ type Measure = (cluster: ProcessCluster, effort: Effort) => Promise<readonly Row
 
 const below = (bound: number): Target => ({ kind: 'below', bound });
 
+/** Each with the release that its targets refer to. */
+const againstReleases: Readonly<
+  Record<string, { readonly release: string; readonly compare: (comparison: Comparison) => Promise<readonly Row[]> }>
+> = {
+  start: { release: '0.1.0-2', compare: compareStarts },
+  pods: { release: '0.1.0-2', compare: comparePods },
+  idle: {
+    release: '0.4.0',
+    compare: async (each) => await compareIdle(each, [], { cpu: 0.5, written: 0.5, memory: 0.9 }),
+  },
+  compact: {
+    release: '0.4.0',
+    compare: async (each) => await compareIdle(each, ['--compact', '--nodes=1'], { cpu: 1, written: 1, memory: 1 }),
+  },
+  failover: { release: '0.4.0', compare: compareFailovers },
+};
+
 /** In turn on one cluster as `naru up` makes it. */
 const onDefaultCluster = {
-  idle: async (cluster, { idleSeconds }) =>
-    await measureIdle(cluster, idleSeconds, {
-      name: 'idle cluster',
-      cpu: { must: below(5), aim: below(3) },
-      memory: { must: below(280), aim: below(200) },
-    }),
   apply: async (cluster) => {
     const manifest = join(root, 'examples', 'hello.yaml');
     const started = performance.now();
@@ -50,17 +57,9 @@ const onDefaultCluster = {
     await cluster.kubectl('delete', '-f', manifest);
     return [{ work: 'kubectl apply of hello.yaml, until 3 pods are Ready', unit: 's', ours, must: below(3) }];
   },
-  failover: async (cluster, { kills }) => await measureFailover(cluster, kills),
   creates: async (cluster, { loadSeconds }) => await measureCreates(cluster, loadSeconds),
   puts: async (cluster, { loadSeconds }) => await measurePuts(cluster, loadSeconds),
 } as const satisfies Readonly<Record<string, Measure>>;
-
-const measureCompact: Measure = async (cluster, { idleSeconds }) =>
-  await measureIdle(cluster, idleSeconds, {
-    name: 'idle --compact, one node',
-    cpu: { must: below(2), aim: below(1) },
-    memory: { must: below(180), aim: below(120) },
-  });
 
 /** Each on a new cluster of hollow nodes. */
 const onHollowCluster = {
@@ -76,10 +75,8 @@ const onHollowCluster = {
 } as const satisfies Readonly<Record<string, Measure>>;
 
 const names: readonly string[] = [
-  'start',
-  'pods',
+  ...Object.keys(againstReleases),
   ...Object.keys(onDefaultCluster),
-  'compact',
   'secrets',
   ...Object.keys(onHollowCluster),
 ];
@@ -89,7 +86,7 @@ const usage = `usage: npm run bench -- cluster [--quick] [--only NAME[,NAME…]]
 Measures whole clusters started by naru up.
 NAME: ${names.join(', ')}
 --quick: fewer and shorter rounds, and a tenth of the pods.
---commit: the commit that start and pods are compared with; default: ${RELEASE}.
+--commit: the commit to compare with; default: 0.1.0-2 for start and pods, and 0.4.0 for idle, compact and failover.
 `;
 
 /** How fast and how large a cluster of real processes is. */
@@ -98,7 +95,7 @@ export const clusterBench: Bench = {
   usage,
   sides: { ours: 'naru', theirs: 'other commit' },
   takesCommit: true,
-  async measure({ quick: isQuick, only, commit = RELEASE }, rows) {
+  async measure({ quick: isQuick, only, commit }, rows) {
     const effort = isQuick ? quick : full;
     const measure = async (cluster: ProcessCluster, [name, work]: readonly [string, Measure]): Promise<void> => {
       print(`measuring ${name}`);
@@ -106,11 +103,10 @@ export const clusterBench: Bench = {
     };
     const wanted = (measures: Readonly<Record<string, Measure>>): readonly (readonly [string, Measure])[] =>
       Object.entries(measures).filter(([name]) => only.includes(name));
-    const comparison = { root, commit, portBase: PORT_BASE, ...effort };
-    for (const [name, compare] of Object.entries({ start: compareStarts, pods: comparePods })) {
+    for (const [name, { release, compare }] of Object.entries(againstReleases)) {
       if (!only.includes(name)) continue;
       print(`measuring ${name}`);
-      rows.push(...(await compare(comparison)));
+      rows.push(...(await compare({ root, commit: commit ?? release, portBase: PORT_BASE, ...effort })));
     }
     const onDefault = wanted(onDefaultCluster);
     if (onDefault.length > 0) {
@@ -119,13 +115,6 @@ export const clusterBench: Bench = {
       await cluster.naru('down');
       await cluster.up();
       for (const each of onDefault) await measure(cluster, each);
-    }
-    if (only.includes('compact')) {
-      const flags = ['--compact', '--nodes=1'];
-      await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags });
-      await cluster.naru('down');
-      await cluster.up(flags);
-      await measure(cluster, ['compact', measureCompact]);
     }
     if (only.includes('secrets')) rows.push(...(await measureSecrets({ root, portBase: PORT_BASE })));
     for (const each of wanted(onHollowCluster)) {

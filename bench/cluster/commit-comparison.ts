@@ -1,17 +1,22 @@
 import { ProcessCluster } from '@naru/testkit';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
-import { compareSides, none } from '../compare.ts';
+import { compareSides, none, type Side } from '../compare.ts';
 import { checkoutOf } from '../../scripts/earlier-commit.ts';
+import { median } from '../machine.ts';
 import type { Row } from '../row.ts';
+import { measureFailover } from './failover.ts';
 import { deployHollowPods } from './hollow-pods.ts';
+import { idleFigures, measureIdle, type IdleFigure } from './idle.ts';
 
 /** Compares the working tree at `root` with `commit`. Only one cluster runs at a time. */
-interface Comparison {
+export interface Comparison {
   readonly root: string;
   readonly commit: string;
   readonly portBase: number;
   readonly rounds: number;
   readonly pods: number;
+  readonly idleSeconds: number;
+  readonly kills: number;
 }
 
 export async function compareStarts({ root, commit, portBase, rounds }: Comparison): Promise<readonly Row[]> {
@@ -54,4 +59,72 @@ export async function comparePods({ root, commit, portBase, rounds, pods }: Comp
     },
     { work: '  all deleted', unit: 's', ...(figures['goneSeconds'] ?? none) },
   ];
+}
+
+/** Measures a cluster of each side in its second start, since the first compiles code and issues certificates. */
+async function onRestarted<T>(
+  { root, commit, portBase }: Comparison,
+  flags: readonly string[],
+  measure: (cluster: ProcessCluster) => Promise<T>,
+): Promise<Readonly<Record<Side, T>>> {
+  const run = async (checkout: string): Promise<T> => {
+    await using cluster = await ProcessCluster.start({ root: checkout, portBase, flags });
+    await cluster.naru('down');
+    await cluster.up(flags);
+    return await measure(cluster);
+  };
+  const other = await checkoutOf(commit);
+  return { ours: await run(root), theirs: await run(other) };
+}
+
+const allIdleFigures = [
+  ...idleFigures,
+  { figure: 'written', label: 'written to disk', unit: 'MB a day' },
+  { figure: 'wakeups', label: 'wakeups', unit: '1/s' },
+] as const;
+
+export async function compareIdle(
+  comparison: Comparison,
+  flags: readonly string[],
+  ratios: Partial<Record<IdleFigure, number>>,
+): Promise<readonly Row[]> {
+  const { ours, theirs } = await onRestarted(
+    comparison,
+    flags,
+    async (each) => await measureIdle(each, comparison.idleSeconds),
+  );
+  return allIdleFigures.flatMap(({ figure, label, unit }) => {
+    const ratio = ratios[figure];
+    const total = {
+      work: `idle ${flags.join(' ') || 'cluster'}: ${label}, vs. ${comparison.commit}`,
+      ...(ratio !== undefined && { must: { kind: 'at most', ratio } as const }),
+    };
+    return ours.map((cost, i) => ({
+      ...(i === 0 ? total : { work: `  ${cost.name}` }),
+      unit,
+      ours: cost[figure],
+      theirs: theirs.find(({ name }) => name === cost.name)?.[figure] ?? Number.NaN,
+    }));
+  });
+}
+
+export async function compareFailovers(comparison: Comparison): Promise<readonly Row[]> {
+  const { commit, kills } = comparison;
+  const { ours, theirs } = await onRestarted(comparison, [], async (each) => await measureFailover(each, kills));
+  // An election has a random delay, so medians of ten differ by a quarter between runs.
+  const faults = [
+    { fault: 'killed', label: 'killed under writes', ratio: 1.25 },
+    { fault: 'paused', label: 'paused under writes', ratio: 1.25 },
+    { fault: 'pausedWhileIdle', label: 'paused while idle', ratio: 2 },
+  ] as const;
+  return faults.flatMap(({ fault, label, ratio }): Row[] => [
+    {
+      work: `write outage, store leader ${label}, median of ${kills}, vs. ${commit}`,
+      unit: 'ms',
+      ours: median(ours[fault]),
+      theirs: median(theirs[fault]),
+      must: { kind: 'at most', ratio },
+    },
+    { work: '  longest', unit: 'ms', ours: Math.max(...ours[fault]), theirs: Math.max(...theirs[fault]) },
+  ]);
 }

@@ -1,39 +1,49 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { Agent, request } from 'undici';
-import { percentile } from '../machine.ts';
-import type { Row } from '../row.ts';
 import { adminOf } from './credentials.ts';
 
-/** A client creates objects one after the other; of each kill of the store's leader, the longest time between two successes counts. */
-export async function measureFailover(cluster: ProcessCluster, kills: number): Promise<readonly Row[]> {
+/** Long enough for the members to become idle. */
+const REST_MS = 3000;
+
+export interface Outages {
+  /** The milliseconds without a successful write, for each fault. */
+  readonly killed: number[];
+  readonly paused: number[];
+  readonly pausedWhileIdle: number[];
+}
+
+/** The store's leader is killed or paused while a client creates objects one after the other, or just before it begins. */
+export async function measureFailover(cluster: ProcessCluster, rounds: number): Promise<Outages> {
   const agent = new Agent({ connect: await adminOf(cluster), allowH2: false });
-  const stop = new AbortController();
-  const successes: number[] = [];
-  const writer = writeUntil(stop.signal, agent, cluster.server, successes);
-  const gaps: number[] = [];
-  for (let i = 0; i < kills; i++) {
-    const from = successes.length;
-    await eventually(() => successes.length > from + 20);
-    const killed = await cluster.naru('kill', 'kv-leader');
-    const after = successes.length;
-    await eventually(() => successes.length > after + 50, { deadlineMs: 30_000 });
-    gaps.push(Math.max(...successes.slice(from + 1).map((at, j) => at - (successes[from + j] ?? at))));
-    await cluster.naru('restart', killed.trim().replace('killed ', ''));
+  const outage = async (signal: 'SIGKILL' | 'SIGSTOP', { isIdle = false } = {}): Promise<number> => {
+    const [, name = '', pid] = /^(kv-\d) +kv +(\d+) .* leader,/mu.exec(await cluster.naru('status')) ?? [];
+    const stop = new AbortController();
+    const successes: number[] = [];
+    const write = async (): Promise<void> => await writeUntil(stop.signal, agent, cluster.server, successes);
+    const earlyWriter = isIdle ? undefined : write();
+    // The random part keeps the fault out of step with the ticks.
+    await delay((isIdle ? REST_MS : REST_MS / 10) + Math.random() * 200);
+    process.kill(Number(pid), signal);
+    if (isIdle) successes.push(performance.now());
+    const writer = earlyWriter ?? write();
+    const from = successes.length - 1;
+    await eventually(() => successes.length > from + 50, { deadlineMs: 30_000 });
+    stop.abort();
+    await writer;
+    if (signal === 'SIGSTOP') process.kill(Number(pid), 'SIGCONT');
+    else await cluster.naru('restart', name);
     await eventually(async () => (await cluster.naru('status')).split('follower').length === 3, { deadlineMs: 30_000 });
+    return Math.max(...successes.slice(from + 1).map((at, i) => at - (successes[from + i] ?? at)));
+  };
+  const outages: Outages = { killed: [], paused: [], pausedWhileIdle: [] };
+  for (let i = 0; i < rounds; i++) {
+    outages.killed.push(await outage('SIGKILL'));
+    outages.paused.push(await outage('SIGSTOP'));
+    outages.pausedWhileIdle.push(await outage('SIGSTOP', { isIdle: true }));
   }
-  stop.abort();
-  await writer;
   await agent.destroy();
-  return [
-    {
-      work: `write outage after kill -9 of the store leader, max of ${kills}`,
-      unit: 'ms',
-      ours: Math.max(...gaps),
-      must: { kind: 'below', bound: 2000 },
-    },
-    { work: '  p50', unit: 'ms', ours: percentile(gaps, 50) },
-  ];
+  return outages;
 }
 
 async function writeUntil(stop: AbortSignal, agent: Agent, server: string, successes: number[]): Promise<void> {

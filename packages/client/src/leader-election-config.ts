@@ -6,6 +6,8 @@ export interface LeaderElectionConfig extends LeaseTimes {
   readonly leaderElect: boolean;
   readonly resourceName: string;
   readonly resourceNamespace: string;
+  /** Not upstream's. Undefined for a new one in each process. */
+  readonly identity?: string | undefined;
 }
 
 export function defaultLeaderElection(component: string): LeaderElectionConfig {
@@ -18,6 +20,11 @@ export const leaderElectionFlags = {
     type: 'boolean',
     description:
       'Use leader election: run only while holding the Lease, so that other replicas can stand by (default true).',
+  },
+  'leader-elect-identity': {
+    type: 'string',
+    description:
+      'Holder identity, with which a restarted process takes its Lease over at once. Two processes must never run with the same one (default: the host name and a random ID).',
   },
   'leader-elect-lease-duration': {
     type: 'duration',
@@ -52,6 +59,7 @@ export function leaderElectionOf(
     retryPeriodMs: values['leader-elect-retry-period'] ?? base.retryPeriodMs,
     resourceName: values['leader-elect-resource-name'] ?? base.resourceName,
     resourceNamespace: values['leader-elect-resource-namespace'] ?? base.resourceNamespace,
+    ...(values['leader-elect-identity'] ? { identity: values['leader-elect-identity'] } : {}),
   };
   const invalid = config.leaderElect ? whyInvalidLeaseTimes(config) : undefined;
   if (invalid !== undefined) throw new UsageError(`--leader-elect-renew-deadline: ${invalid}`);

@@ -60,11 +60,13 @@ export class ServicePublisher implements AsyncDisposable {
       logger,
       registry: options.registry,
       // The queue's backoff would grow during an outage, and then delay the removal of a dead instance.
-      reconcile: async (_key, { signal }) =>
-        await this.#reconcile(AbortSignal.any([signal, timeoutSignal(RECONCILE_TIMEOUT_MS)])).catch((err: unknown) => {
+      reconcile: async (_key, { signal }) => {
+        using timeout = timeoutSignal(RECONCILE_TIMEOUT_MS);
+        return await this.#reconcile(AbortSignal.any([signal, timeout])).catch((err: unknown) => {
           if (!signal.aborted) logger.warn({ err, service: keyOf(service) }, 'failed to publish the service');
           return { requeueAfterMs: RETRY_MS, requeueKind: 'retry' } as const;
-        }),
+        });
+      },
     });
     const repair = (): void => this.#controller.queue.addAfter('all', REPAIR_DELAY_MS, 'retry');
     const ofService = (changed: Service): void => {

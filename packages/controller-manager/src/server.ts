@@ -84,7 +84,7 @@ export async function start(serverOptions: ServerOptions, environment: Environme
   const client = cleanup.use(new RestClient(access));
   const { leaderElect, resourceNamespace: namespace, resourceName: name, ...times } = leaderElection;
   const leaseClient = cleanup.use(newLeaderElectionClient(access, times));
-  const identity = `${hostname()}_${environment.uuid()}`;
+  const identity = leaderElection.identity ?? `${hostname()}_${environment.uuid()}`;
   const elector = leaderElect
     ? new LeaderElector({ ...times, client: leaseClient, namespace, name, identity, logger, clock, random, registry })
     : undefined;

@@ -171,3 +171,14 @@ await t.test(
     await t.rejects(resolveOptions(dataDir, { portBase: 1 }), /--port-base/u);
   },
 );
+
+await t.test('Leases are renewed rarely, unless another machine or a setting of the user may need more', async (t) => {
+  const electionOf = (more: object): string[] =>
+    describeCluster({ ...options, ...more })
+      .processes.filter(({ role }) => role === 'scheduler')
+      .flatMap(({ args }) => args.filter((each) => /^--leader-elect-(?:identity|retry)/u.test(each)));
+  t.same(electionOf({}), ['--leader-elect-identity=naru_scheduler', '--leader-elect-retry-period=15s']);
+  t.same(electionOf({ listen: '192.0.2.10' }), []);
+  t.same(electionOf({ extraConfig: ['scheduler.leader-elect-lease-duration=20s'] }), []);
+  t.same(electionOf({ extraConfig: ['scheduler.config=/etc/scheduler.yaml'] }), []);
+});

@@ -56,7 +56,7 @@ export async function start(options: SchedulerOptions, environment: Environment)
   const leaseClient = cleanup.use(newLeaderElectionClient(api, config.leaderElection));
   const suspender = new Suspender();
   const resetMetrics = checkpointMetrics(registry);
-  const identity = `${hostname()}_${uuid()}`;
+  const identity = config.leaderElection.identity ?? `${hostname()}_${uuid()}`;
   const parts = {
     config,
     client,
@@ -163,7 +163,7 @@ async function runElected(
     return 'stopped';
   }
   const { resourceNamespace: namespace, resourceName: name, leaderElect: _, ...durations } = config;
-  return await new LeaderElector({ ...parts, ...durations, namespace, name }).run(lead, signal);
+  return await new LeaderElector({ ...durations, ...parts, namespace, name }).run(lead, signal);
 }
 
 /** Rejects if the scheduler fails before shutdown; otherwise never settles. */

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 /** Availability checks for APIServices (kube-aggregator/pkg/controllers/status). */
 import { services, type APIService } from '@naru/api';
 import { timeoutSignal, type DynamicTls } from '@naru/component';
@@ -9,6 +10,8 @@ import { originOf, slicesOf, type ServiceResolver } from '../webhook/service-res
 
 /** Concurrent requests per check. Each may reach a different endpoint, and one success is enough. */
 const ATTEMPTS = 5;
+/** Each attempt costs a TLS handshake, so the others start only if the first has not succeeded in this time. */
+const FIRST_ATTEMPT_MS = 250;
 const CHECK_TIMEOUT_MS = 5000;
 
 interface Availability {
@@ -72,11 +75,15 @@ async function discoveryFailure(
   const path = isLegacy ? `/api/${version}` : `/apis/${group}/${version}`;
   const agent = newAgent(insecureConnectorOf(apiService, certificate.current));
   try {
-    const attempts = Array.from(
-      { length: ATTEMPTS },
-      async () => await check(`${originOf(resolver.resolve(service))}${path}`, agent),
+    const attempt = async (): Promise<void> => await check(`${originOf(resolver.resolve(service))}${path}`, agent);
+    const first = attempt();
+    using late = timeoutSignal(FIRST_ATTEMPT_MS);
+    const passed = first.then(
+      () => true,
+      () => false,
     );
-    await Promise.any(attempts);
+    if (!(await Promise.race([passed, once(late, 'abort').then(() => false)])))
+      await Promise.any([first, ...Array.from({ length: ATTEMPTS - 1 }, attempt)]);
     return undefined;
   } catch (error) {
     const last = (error as AggregateError).errors.at(-1) as Error | undefined;
@@ -90,10 +97,11 @@ async function check(url: string, agent: Agent): Promise<void> {
   const failing = (why: string): Error => new Error(`failing or missing response from ${url}: ${why}`);
   let statusCode: number;
   try {
+    using signal = timeoutSignal(CHECK_TIMEOUT_MS);
     const answer = await request(url, {
       headers: userHeaders(aggregatorUser),
       dispatcher: agent,
-      signal: timeoutSignal(CHECK_TIMEOUT_MS),
+      signal,
     });
     ({ statusCode } = answer);
     await answer.body.dump();

@@ -76,12 +76,13 @@ export class RemoteApi {
     options: { readonly accept?: string; readonly user?: UserInfo } = {},
   ): Promise<Record<string, unknown> | undefined> {
     const { accept = 'application/json', user = aggregatorUser } = options;
+    using signal = timeoutSignal(DOCUMENT_TIMEOUT_MS);
     const answer = await this.agent.request({
       origin: this.origin(),
       path,
       method: 'GET',
       headers: { accept, ...userHeaders(user) },
-      signal: timeoutSignal(DOCUMENT_TIMEOUT_MS),
+      signal,
     });
     const text = await responseText(
       answer.body,

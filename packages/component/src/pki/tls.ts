@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createSecureContext, getCACertificates, setDefaultCACertificates } from 'node:tls';
+import { readFileSync } from 'node:fs';
 import { messageOf } from '../message-of.ts';
 import { keyTypeOf, parsePrivateKey } from './keys.ts';
 
@@ -92,12 +92,10 @@ export async function readTlsFiles(files: TlsFiles): Promise<TlsMaterial> {
   return tls;
 }
 
-/** For callers that poll, and reject a mismatched pair themselves. */
+/** For callers that poll, and reject a mismatched pair themselves. An asynchronous read would wake two threads four times for each file. */
 export async function readTlsFilesOnce(files: TlsFiles): Promise<TlsMaterial> {
-  const [ca, cert, key] = await Promise.all(
-    [files.ca, files.cert, files.key].map(async (path) =>
-      path === undefined || path === '' ? undefined : await readFile(path, 'utf8'),
-    ),
+  const [ca, cert, key] = [files.ca, files.cert, files.key].map((path) =>
+    path === undefined || path === '' ? undefined : readFileSync(path, 'utf8'),
   );
   return {
     ...(ca === undefined ? {} : { ca }),

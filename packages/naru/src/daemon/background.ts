@@ -8,7 +8,7 @@ import { RefusedError } from '../base/errors.ts';
 import { commandFile } from '../base/installation.ts';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
 import { findUnit, type InstalledUnit } from '../host/systemd/installed-unit.ts';
-import { componentCommand } from '../process/component-command.ts';
+import { componentCommand, mallocSettings } from '../process/component-command.ts';
 import { startCommands } from '../spec/data-dir-layout.ts';
 import { logFileOf, prepareLogs, SUPERVISOR_LOG } from '../state/log-files.ts';
 import { kindOf } from '../state/saved-options.ts';
@@ -42,7 +42,11 @@ export async function spawnSupervisor(
   await truncate(supervisorLog(dataDir)).catch(() => undefined);
   const log = openLog(supervisorLog(dataDir)) ?? 'ignore';
   const [program = '', ...rest] = [...launcher, process.execPath, commandFile, ...args];
-  const child = spawn(program, rest, { stdio: ['ignore', log, log], detached: true, env });
+  const child = spawn(program, rest, {
+    stdio: ['ignore', log, log],
+    detached: true,
+    env: { ...mallocSettings, ...env },
+  });
   if (log !== 'ignore') closeSync(log);
   child.unref();
   return child;

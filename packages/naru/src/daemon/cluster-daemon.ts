@@ -1,5 +1,6 @@
 /** The supervisor's process on a control-plane machine: the processes, and the services that run beside them. */
 import { addAbortListener } from 'node:events';
+import { fstatSync } from 'node:fs';
 import { createLogger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { scheduleBackups } from '../backups/backup-schedule.ts';
@@ -64,7 +65,9 @@ async function observe(
   cleanup.use(await removeDisabledAddons(topology, context.print));
   await announceLocalRegistry(topology, context.print);
   let print = (_view: StoreView): void => undefined;
-  const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view)));
+  // In the background, the output goes to a log file or to the journal.
+  const isWatched = !isNotifying(context.env) && !fstatSync(process.stdout.fd).isFile();
+  const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view), { isWatched }));
   cleanup.use(follower.subscribe(async (now) => await observer.setMembers(storeMembersOf(now))));
   const dashboard = await hostDashboard(topology, {
     observer,

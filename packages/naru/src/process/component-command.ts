@@ -62,12 +62,12 @@ export function processCommand(spec: ProcessSpec, command: ComponentCommand): re
   return ['nsenter', `--net=${namespaceFile(networkNamespace)}`, '--', ...named, ...own];
 }
 
-/**
- * The environment of a component: `env`, the compile cache, and glibc's mmap threshold pinned to its default. Otherwise glibc
- * raises the threshold whenever a larger buffer is freed, and the process stops returning such buffers to the OS.
- */
+/** Pins glibc's mmap threshold to its default. Otherwise glibc raises it whenever a larger buffer is freed, and then keeps such buffers. */
+export const mallocSettings = { MALLOC_MMAP_THRESHOLD_: String(128 << 10) } as const;
+
+/** The environment of a component: `env`, the compile cache, and `mallocSettings`. */
 export function componentEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   // containerd would report its own readiness to systemd as that of the cluster.
   const { NOTIFY_SOCKET: _hidden, ...inherited } = env;
-  return { MALLOC_MMAP_THRESHOLD_: String(128 << 10), ...inherited, NODE_COMPILE_CACHE: compileCache(env) };
+  return { ...mallocSettings, ...inherited, NODE_COMPILE_CACHE: compileCache(env) };
 }

@@ -116,10 +116,31 @@ export function describePlacement(placement: Placement): Topology {
     ]
       .filter(({ role }) => !isAddon(role) || !isDisabled(role, options))
       .map((spec) => (maySpanMachines(base) ? withApiServers(spec, options.dataDir) : spec))
+      .map((spec) => (maySpanMachines(base) || base.place.kind === 'compose' ? spec : withoutRivals(spec, options)))
       .map((spec) => (options.compact === true ? inCompactProcess(spec) : spec))
       .map((spec) => configure(spec, passedSettings(options)))
       .map((spec) => configure(spec, options.extraConfig ?? [])),
   };
+}
+
+/**
+ * On a single machine nobody competes for a Lease, so it is renewed rarely. The supervisor runs one process of each role, whose
+ * successor therefore takes the Lease over at once, under the same identity. Durations of the user's own might contradict these.
+ */
+function withoutRivals(spec: ProcessSpec, { extraConfig = [], compact }: Placement['options']): ProcessSpec {
+  const { role } = spec;
+  const isElected = (role === 'controller-manager' || role === 'scheduler') && compact !== true;
+  const isConfigured = extraConfig.some(
+    (each) => each.startsWith(`${role}.leader-elect`) || each.startsWith(`${role}.config=`),
+  );
+  if (!isElected || isConfigured) return spec;
+  const flags = {
+    'leader-elect-identity': `naru_${role}`,
+    'leader-elect-lease-duration': '60s',
+    'leader-elect-renew-deadline': '40s',
+    'leader-elect-retry-period': '15s',
+  };
+  return { ...spec, args: overrideFlags(spec.args, toArgs(flags)) };
 }
 
 /** A compact cluster has no replicas, so it needs no leader election and no frequent Raft heartbeats. */

@@ -107,12 +107,13 @@ export class StoreAdmin {
   }
 
   async #post(url: string, body: object, timeoutMs: number): Promise<unknown> {
+    using signal = timeoutSignal(timeoutMs);
     const answer = await request(url, {
       method: 'POST',
       body: JSON.stringify(body),
       dispatcher: this.#dispatcher(),
       headersTimeout: timeoutMs,
-      signal: timeoutSignal(timeoutMs),
+      signal,
     });
     const json = (await answer.body.json()) as { readonly message?: string };
     if (answer.statusCode !== 200) throw new Error(json.message ?? `status ${answer.statusCode}`);

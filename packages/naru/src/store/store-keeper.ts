@@ -11,7 +11,7 @@ import { quorumOf } from './store-status.ts';
 
 const IDLE_POLL_MS = 1000;
 const BUSY_POLL_MS = 200;
-const ALARM_POLL_MS = 5000;
+const ALARM_POLL_MS = 15_000;
 /** Other members are briefly down during cluster startup, so a blocked replacement is reported only after this long. */
 const REPORT_OBSTACLE_AFTER_MS = 10_000;
 /** How long another machine's learner may stay silent before it loses its place. That machine adds it again when it returns. */

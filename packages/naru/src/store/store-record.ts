@@ -7,8 +7,8 @@
  *   NAME.replacement  a replacement is in progress (JSON)
  *   NAME.prepared     the replacement for which the member's old files have been set aside
  */
-import { existsSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
+import { existsSync, readFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
 import type { Placement } from '../spec/placement.ts';
@@ -101,9 +101,10 @@ export class StoreRecord {
     await writeDurably(join(this.#dir, `${name}.prepared`), `${requestedAt}\n`);
   }
 
+  /** Synchronous, because the supervisor reads the record every second, and the thread pool would multiply its wakeups. */
   async #read(file: string): Promise<string | undefined> {
     try {
-      return (await readFile(join(this.#dir, file), 'utf8')).trim();
+      return readFileSync(join(this.#dir, file), 'utf8').trim();
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
       throw error;

@@ -9,6 +9,8 @@ import { NO_API, WriteProbe } from './write-probe.ts';
 
 /** Intervals between status polls of the members: normally, during a disruption, and while recording. */
 const CALM_POLL_MS = 1_000;
+/** While the changes only go to a log. A member that exits is still noticed at once, but one that hangs only then. */
+const UNWATCHED_POLL_MS = 15_000;
 const DISTURBED_POLL_MS = 50;
 const RECORDED_POLL_MS = { calm: 200, disturbed: 20 } as const;
 /** A status response slower than this may indicate a failure. Write probing starts, timed from when the request was sent. */
@@ -46,6 +48,7 @@ export class StoreObserver implements AsyncDisposable {
   readonly #observe: (endpoint: MemberEndpoint) => Observed;
   readonly #onChange: (view: StoreView) => void;
   readonly #stop: AbortController;
+  #isWatched = true;
   readonly #listeners = new Set<StoreListener>();
   /** Ends the current pauses between polls and writes. */
   #wake = new AbortController();
@@ -85,11 +88,19 @@ export class StoreObserver implements AsyncDisposable {
     this.#members = storeMembersOf(endpoints).map(this.#observe);
   }
 
-  /** @param onChange is called with the initial view, and again on every change */
-  static async start(endpoints: ClusterEndpoints, onChange: (view: StoreView) => void): Promise<StoreObserver> {
+  /**
+   * @param onChange is called with the initial view, and again on every change
+   * @param isWatched whether somebody sees those changes as they happen
+   */
+  static async start(
+    endpoints: ClusterEndpoints,
+    onChange: (view: StoreView) => void,
+    { isWatched = true } = {},
+  ): Promise<StoreObserver> {
     const stop = new AbortController();
     const identities = await watchCredentials(endpoints, stop.signal);
     const observer = new StoreObserver(endpoints, identities, onChange, stop);
+    observer.#isWatched = isWatched;
     await observer.#look();
     onChange(observer.view);
     observer.#loop = observer.#follow();
@@ -129,6 +140,7 @@ export class StoreObserver implements AsyncDisposable {
   /** Polls often and writes continuously, and reports every sample, until the result is disposed. */
   record(listener: StoreListener): Disposable {
     this.#listeners.add(listener);
+    this.#endPauses();
     for (const member of this.#members) void this.#sample(member, listener);
     this.#startProbing();
     return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
@@ -147,9 +159,16 @@ export class StoreObserver implements AsyncDisposable {
     await delay(ms, undefined, { signal: this.#wake.signal }).catch(() => undefined);
   }
 
+  #endPauses(): void {
+    if (this.#stop.signal.aborted) return;
+    this.#wake.abort();
+    this.#wake = new AbortController();
+  }
+
   async #follow(): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      await this.#pause(this.#disruption === undefined ? CALM_POLL_MS : DISTURBED_POLL_MS);
+      const calmMs = this.#isWatched || this.#listeners.size > 0 || !this.#isWhole ? CALM_POLL_MS : UNWATCHED_POLL_MS;
+      await this.#pause(this.#disruption === undefined ? calmMs : DISTURBED_POLL_MS);
       if (this.#stop.signal.aborted) return;
       const before = JSON.stringify(this.view.members);
       await this.#look();
@@ -198,8 +217,7 @@ export class StoreObserver implements AsyncDisposable {
     }, WRITES_WAIT_MS);
     const disruption = { lastSuccess: since, disturbedAt: performance.now(), timer };
     this.#disruption = disruption;
-    this.#wake.abort();
-    this.#wake = new AbortController();
+    this.#endPauses();
     this.#startProbing();
   }
 

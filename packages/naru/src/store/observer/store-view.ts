@@ -97,6 +97,7 @@ export function printStore(print: (line: string) => void): (view: StoreView) => 
   const report = new StoreReport();
   return (view) => {
     const text = report.next(view);
-    if (text !== undefined) print(`${new Date().toLocaleTimeString('en-GB')} ${text}`);
+    // A locale's format would load 4 MiB of ICU data.
+    if (text !== undefined) print(`${new Date().toTimeString().slice(0, 8)} ${text}`);
   };
 }
