@@ -70,9 +70,9 @@ async function createAll(samples: readonly Sample[], context: GenerationContext)
   throw new Error([...section('these samples were refused:', refusals, Infinity), advice].join('\n'));
 }
 
-/** Such as the ReplicaSet of a sample that is a Deployment. */
-const isClusterOwn = ({ metadata }: Found): boolean =>
-  metadata.managedFields?.every(({ manager }) => manager === 'kube-controller-manager') === true;
+/** Such as the ReplicaSet and pods of a sample that is a Deployment, or a new namespace's ServiceAccount, which has no managed field. */
+const isClusterOwn = ({ metadata: { managedFields = [] } }: Found): boolean =>
+  managedFields.every(({ manager }) => manager === 'kube-controller-manager' || manager === 'kubelet');
 
 async function isReplaced(child: Found, { owner, address }: Children, context: GenerationContext): Promise<boolean> {
   const { client, patienceMs, signal } = context;

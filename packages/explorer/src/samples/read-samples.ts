@@ -1,5 +1,5 @@
 /** Finds and reads plain manifests, such as kubebuilder's `config/samples`. */
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '@naru/component/message-of';
 import { MANIFEST_FILE, objectsOf } from '@naru/testing-core/worker';
@@ -27,6 +27,8 @@ function manifestsAt(path: string): string[] {
 
 /** Whether a file or directory that is no test has manifests, and no configuration of kuttl or Chainsaw. */
 export function hasSamples(path: string): boolean {
+  // Looking into a pipe would use up a kuttl configuration.
+  if (statSync(path).isFIFO()) return false;
   const files = manifestsAt(path);
   const documents = files.flatMap((each) => readMaps(each, new Problems()));
   return (

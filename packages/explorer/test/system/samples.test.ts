@@ -16,7 +16,8 @@ spec:
 const boat = (metadata: string, more = ''): string =>
   `apiVersion: example.com/v1\nkind: Boat\nmetadata: { ${metadata} }\n${more}`;
 const ours = boat('name: ours, namespace: harbor, labels: { class: ours }');
-const foreign = boat('name: foreign');
+// The cluster gives a new namespace some objects, which are not the operator's doing.
+const foreign = boat('name: foreign, namespace: abroad');
 
 async function explore(cwd: string, ...args: readonly string[]): Promise<Result> {
   const operator = [process.execPath, join(import.meta.dirname, 'samples-operator.ts')];

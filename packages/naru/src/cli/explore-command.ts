@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { existsSync, statSync } from 'node:fs';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -215,10 +215,12 @@ async function readInstall(
       kustomized,
       'it is a kustomization; pipe the output of `kubectl kustomize` to --install -',
     );
-  if (!paths.includes('-')) return [...paths];
-  const input = await buffer(addAbortSignal(signal, stdin()));
-  if (input.toString().trim() === '') throw invalid('install', '-', 'stdin is empty');
-  return paths.map((each) => (each === '-' ? input : each));
+  const input = paths.includes('-') ? await buffer(addAbortSignal(signal, stdin())) : undefined;
+  if (input?.toString().trim() === '') throw invalid('install', '-', 'stdin is empty');
+  // A pipe, as of a shell's process substitution, can be read only once.
+  const sourceOf = async (path: string): Promise<string | Uint8Array> =>
+    path === '-' && input !== undefined ? input : statSync(path).isFIFO() ? await readFile(path, { signal }) : path;
+  return await Promise.all(paths.map(sourceOf));
 }
 
 async function writeReport(flag: 'junit' | 'json', file: string | undefined, text: string): Promise<void> {

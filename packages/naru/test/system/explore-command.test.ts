@@ -294,6 +294,23 @@ spec:
   t.equal(readFileSync(join(cwd, 'seen'), 'utf8'), 'naru-data\nfrom the volume');
 });
 
+await t.test('manifests and a configuration may come from pipes', async (t) => {
+  const manifest = map('name: a, namespace: own', '{ a: b }');
+  const suite = kuttl('TestSuite', 'testDirs: [tests]');
+  const cwd = t.testdir({
+    tmp: {},
+    'a.yaml': manifest,
+    'suite.yaml': suite,
+    tests: { a: { '00-assert.yaml': manifest } },
+  });
+  const line = '"$0" "$1" explore <(cat suite.yaml) --install <(cat a.yaml) --faults=none --nodes=0';
+  const options = { cwd, env: envIn(cwd), allowFailure: true };
+  t.match(await runProgram('bash', ['-c', line, process.execPath, componentMain('naru')], options), {
+    code: 0,
+    stdout: /^PASS a /u,
+  });
+});
+
 await t.test('an operator that cannot start is started once', async (t) => {
   for (const flags of [[], ['--faults=none']]) {
     const cwd = t.testdir({ tmp: {}, tests: { a: { ...wish }, b: { ...wish }, c: { ...wish } } });
