@@ -36,6 +36,23 @@ await t.test('a malformed request gets 400, and a connection that times out is c
   ]);
 });
 
+await t.test('a malformed request behind an unfinished response closes the connection without a 400', async (t) => {
+  const server = createServer((_request, response) => response.writeHead(200, { 'content-length': 99 }).write('begun'));
+  server.on('clientError', (error, socket) =>
+    handleClientError(error, socket as Socket, { logger: { warn: () => undefined }, clock: systemClock }),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close());
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  let received = '';
+  socket.on('data', (chunk) => (received += chunk.toString()));
+  socket.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
+  await once(socket, 'data');
+  socket.write('no request\r\n\r\n');
+  await new Promise((resolve) => socket.on('error', () => undefined).on('close', resolve));
+  t.match(received, /\r\n\r\nbegun$/u, 'nothing is appended to the body');
+});
+
 await t.test('a large request that arrives while a large response drains is answered', slow, async (t) => {
   const certificate = await selfSignedCertificate('api', ['localhost']);
   await using store = await startStore();

@@ -79,3 +79,12 @@ await t.test(
     t.match(stdout, /^ok 3 - passes/mu);
   },
 );
+
+await t.test("tap's async hook is off, so promises are not tracked", slow, async (t) => {
+  // Node gives a promise an async ID only while a hook is enabled.
+  const script = `import { executionAsyncId } from 'node:async_hooks';
+    import t from '${new URL('../src/tap.ts', import.meta.url).href}';
+    await t.test('waits', async (t) => { await Promise.resolve(); t.pass('async ID ' + executionAsyncId()); });`;
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', script]);
+  t.match(stdout, /ok 1 - async ID 0$/mu);
+});
