@@ -19,7 +19,8 @@ import {
 import { DynamicTls, type Environment, type TlsMaterial } from '@naru/component';
 import { concurrencyLimit } from './concurrency-limit.ts';
 import { heartbeatTimeoutMs } from './node/node-agent.ts';
-import { Kubelet, type SharedParts } from './kubelet.ts';
+import type { SharedParts } from './kubelet-options.ts';
+import { Kubelet } from './kubelet.ts';
 import type { NodeOptions, RunningKubelet } from './server.ts';
 import { serverOptions } from './server/server-options.ts';
 import { SharedKubeletServer } from './server/shared-kubelet-server.ts';

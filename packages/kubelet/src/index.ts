@@ -2,7 +2,8 @@ export { ExternalContainer, type ContainerLaunch, type VolumeMountPoint } from '
 export { HollowKubelets } from './hollow-kubelets.ts';
 export { hollowNodeOptions } from './hollow-node.ts';
 export { HollowNodes, type HollowNode, type HollowNodesOptions } from './hollow-nodes.ts';
-export { Kubelet, kubeletVersion, type KubeletOptions } from './kubelet.ts';
+export type { KubeletOptions } from './kubelet-options.ts';
+export { Kubelet, kubeletVersion } from './kubelet.ts';
 export type { NodeSeed } from './node/node-agent.ts';
 export { referencedObjects } from './plan/environment.ts';
 export { hollowAnnotations } from './runtime/hollow/hollow-life.ts';

@@ -1,62 +1,45 @@
 import assert from 'node:assert';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  nodes,
-  parseQuantity,
-  podCIDRsOf,
-  pods,
-  services,
-  type Node,
-  type Pod,
-  type Stored,
-  type Taint,
-} from '@naru/api';
-import { EventRecorder, SharedInformerFactory, type Client, type Informer, type InformerFactory } from '@naru/client';
+import { nodes, parseQuantity, podCIDRsOf, pods, services, type Node, type Pod, type Stored } from '@naru/api';
+import { EventRecorder, SharedInformerFactory, type Informer, type InformerFactory } from '@naru/client';
 import {
   collectProcessMetrics,
-  DynamicTls,
   gitVersion,
   naruVersion,
   systemClock,
   type Clock,
-  type Logger,
   type Suspendable,
 } from '@naru/component';
 import { Registry } from 'prom-client';
 import { abortableClock, unlessAborted } from './abort.ts';
 import { KubeletMetrics } from './kubelet-metrics.ts';
+import { fromLegacyOptions, type KubeletOptions, type LegacyKubeletOptions } from './kubelet-options.ts';
 import { logDirectories } from './log/log-path.ts';
 import { CniConfigFile } from './node/cni-config-file.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
-import { ImageGCManager, type ImageGCPolicy } from './node/image-gc-manager.ts';
-import { NodeAgent, type HeartbeatLimits, type NodeSeed } from './node/node-agent.ts';
+import { ImageGCManager } from './node/image-gc-manager.ts';
+import { NodeAgent } from './node/node-agent.ts';
 import { logind } from './node/logind.ts';
 import { measureNode } from './node/node-gauges.ts';
 import { ShutdownManager, type ShutdownPolicy } from './node/shutdown-manager.ts';
 import { measureVolumes } from './node/volume-usage.ts';
 import { UsageReader } from './node/usage-reader.ts';
-import type { SharedObjects } from './object-cache.ts';
-import type { DirectApiAccess } from './plan/api-endpoint.ts';
 import { admit, admitResizeInTurn, competesWithOthers, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
 import { samplesOfUsage } from './plan/cadvisor-metrics.ts';
 import { nodeIPsOf } from './plan/pod-network.ts';
 import { refuseSysctls } from './plan/sysctl-allowlist.ts';
-import type { Reserved } from './plan/node-allocatable.ts';
 import { createPodWorkers } from './pod/create-pod-workers.ts';
 import { policyFiles } from './pod/network-policy-gate.ts';
-import type { LinuxPodsOptions } from './pod/linux-pods.ts';
 import { StaticPods } from './pod/static-pods.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { StatusManager } from './pod/status-manager.ts';
-import type { SharedRuntimeOptions } from './runtime/cri/shared-runtime.ts';
-import type { SharedHostOptions } from './volume/node-paths.ts';
-import { openRuntime, type OpenRuntimeOptions, type OpenedRuntime, type RuntimeName } from './runtime/open-runtime.ts';
+import { openRuntime, type OpenedRuntime } from './runtime/open-runtime.ts';
 import type { RuntimeParts } from './runtime/runtime-parts.ts';
 import type { StoredImage } from './runtime-service.ts';
 import { KubeletAuthorizer } from './server/kubelet-authorizer.ts';
-import { KubeletServer, type KubeletServerOptions } from './server/kubelet-server.ts';
-import type { NodeApi, NodeListener } from './server/node-api.ts';
+import { KubeletServer } from './server/kubelet-server.ts';
+import type { NodeApi } from './server/node-api.ts';
 import { serverOptions } from './server/server-options.ts';
 
 /** How long an eviction waits for finished pods to give up their disk space. */
@@ -69,146 +52,6 @@ const runtimeVersion = naruVersion;
 const WORKERS_TIMEOUT_MS = 5000;
 /** How often the node's images are listed, as upstream. */
 const IMAGES_MS = 30_000;
-
-/** The parts that the hollow kubelets of one process share. */
-export interface SharedParts {
-  readonly pods: (nodeName: string) => Informer<Pod>;
-  readonly object: SharedObjects;
-  readonly listen: (port: number, api: () => NodeApi) => Promise<NodeListener>;
-  /** Registers the Node. Unlike a node, it may set any label. */
-  readonly registrationClient: Client;
-  readonly heartbeatLimits?: HeartbeatLimits;
-}
-
-export interface KubeletOptions extends SharedRuntimeOptions, SharedHostOptions {
-  readonly client: Client;
-  /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
-  readonly heartbeatClient: Client;
-  /** `--image-advice`. */
-  readonly imageAdvice?: string | undefined;
-  /** Replaces the kubelet's own watches and server. */
-  readonly shared?: SharedParts;
-  /** The registry behind /metrics. Default: a new one. */
-  readonly registry?: Registry;
-  readonly nodeName: string;
-  readonly nodeIP: string;
-  /** The IP in the other family, on a dual-stack node. */
-  readonly secondaryNodeIP?: string | undefined;
-  readonly labels: Readonly<Record<string, string>>;
-  readonly taints: readonly Taint[];
-  /**
-   * The kubelet's state on disk:
-   *
-   *     pods/UID/                  volumes/kubernetes.io~KIND/NAME, termination messages, the user namespace's ID range
-   *     pod-logs/, container-logs/ logs in the CRI format, and links to them
-   *     image-pulls/               which Secrets pulled each image
-   *     device-plugins/            the registration socket and the device allocations
-   *     dra/                       the prepared ResourceClaims
-   *     plugins_registry/          plugin sockets
-   *     plugins/kubernetes.io/csi/ staged CSI volumes
-   *     local-volumes/NAME         provisioned PersistentVolumes, kept until deleted by name
-   *     runtime/, network/         the state of the process runtime, and its allocated pod IPs
-   */
-  readonly rootDir: string;
-  /** The directory of the pods' logs. Default: `pod-logs` in `rootDir`. */
-  readonly podLogsDir?: string | undefined;
-  /** Default: upstream's. */
-  readonly logRotation?: OpenRuntimeOptions['logRotation'];
-  /** `--local-volume-dir`. */
-  readonly localVolumeDir?: string | undefined;
-  /** The number of images that are pulled at once. Default: 1. */
-  readonly maxParallelPulls?: number;
-  /** The IP address that the kubelet API listens on. */
-  readonly address: string;
-  readonly port: number;
-  readonly maxPods: number;
-  /** Overrides the detected capacity, by resource name. */
-  readonly capacity?: Readonly<Record<string, string>>;
-  /** Resources that are not allocatable to pods. Default: none. */
-  readonly reserved?: Reserved;
-  /** Overrides the Node's spec.podCIDRs: one CIDR for each IP family, separated by a comma. */
-  readonly podCIDR?: string | undefined;
-  /** The spec.podCIDRs with which the Node is first registered, in the same format. Default: the control plane allocates them. */
-  readonly initialPodCIDR?: string | undefined;
-  /** Whether a hollow kubelet serves a Node that another client has created, instead of registering one. */
-  readonly isAdopted?: boolean;
-  /** Replaces the registration. */
-  readonly seed?: NodeSeed | undefined;
-  /** A CNI configuration list to keep in line with the pod CIDR. */
-  readonly cniConfigFile?: string | undefined;
-  readonly runtime: RuntimeName;
-  readonly containerRuntimeEndpoint: string;
-  /** ADDRESS:PORT of the cluster DNS, for the process runtime, whose pods use the host's resolv.conf. */
-  readonly dnsServer?: string | undefined;
-  /** For the process runtime: lets pods reach the API where its ClusterIP cannot be served. */
-  readonly directApiAccess?: DirectApiAccess | undefined;
-  /** DNS, cgroup and seccomp settings for CRI runtimes. */
-  readonly linux: LinuxPodsOptions;
-  /** Image garbage collection, for runtimes that store images. Default: disabled. */
-  readonly imageGC?: ImageGCPolicy;
-  /** Node-pressure eviction. Default: disabled. */
-  readonly eviction?: EvictionPolicy;
-  /** Graceful node shutdown. Default: disabled. */
-  readonly shutdown?: ShutdownPolicy | undefined;
-  /** The directory served at /logs/. Default: the endpoint is disabled. */
-  readonly systemLogFolder?: string | undefined;
-  /** The sandbox (pause) image, which is never garbage collected. */
-  readonly podInfraContainerImage?: string;
-  /** The file in which kube-proxy lists the pods that its NetworkPolicy rules cover. Default: containers do not wait for them. */
-  readonly networkPolicyStateFile?: string | undefined;
-  /** Where a self-signed certificate is kept. Default: `pki` in `rootDir`. */
-  readonly certDir?: string;
-  /** The serving certificate; default: a self-signed one. */
-  readonly tls?: DynamicTls | undefined;
-  /** Default: TLS 1.2 or later, with Go's default cipher suites. */
-  readonly tlsPolicy?: KubeletServerOptions['tlsPolicy'];
-  /** Whether to serve logs, exec, attach and port-forward. Default: true. */
-  readonly enablesDebugging?: boolean;
-  /** Its `ca` verifies the client certificates of callers of the kubelet API. */
-  readonly clientCA?: DynamicTls | undefined;
-  /** Whether to authenticate bearer tokens with TokenReview. Default: false. */
-  readonly authenticateByWebhook?: boolean;
-  /** Whether to accept requests without credentials. Default: only without `clientCA` and `authenticateByWebhook`. */
-  readonly allowsAnonymous?: boolean | undefined;
-  /** Whether to authorize kubelet API requests with SubjectAccessReview. Default: false. */
-  readonly authorizeByWebhook?: boolean;
-  /** How long the results of TokenReviews and SubjectAccessReviews are cached. */
-  readonly tokenTtlMs?: number;
-  readonly allowedTtlMs?: number;
-  readonly deniedTtlMs?: number;
-  readonly statusUpdateMs: number;
-  /** A static pod manifest, or a directory of them. */
-  readonly staticPodPath?: string | undefined;
-  /** Names, or patterns that end in `*`, of the sysctls that pods may set besides the safe ones. */
-  readonly allowedUnsafeSysctls?: readonly string[];
-  /** The default PATH of containers. */
-  readonly path: string;
-  readonly logger: Logger;
-  /** Default: the system's clock. */
-  readonly clock?: Clock;
-  /** For jitter. Default: `Math.random`. */
-  readonly random?: () => number;
-}
-
-/** @deprecated The options of the first release, which took PEM text and had no CRI runtime. Use `KubeletOptions`. */
-interface LegacyKubeletOptions extends Omit<
-  KubeletOptions,
-  'heartbeatClient' | 'containerRuntimeEndpoint' | 'linux' | 'tls' | 'clientCA'
-> {
-  readonly tls?: { readonly cert: string; readonly key: string } | undefined;
-  readonly clientCA?: string | undefined;
-}
-
-function fromLegacyOptions({ tls, clientCA, ...options }: LegacyKubeletOptions): KubeletOptions {
-  return {
-    ...options,
-    heartbeatClient: options.client,
-    containerRuntimeEndpoint: '',
-    linux: { clusterDNS: [], clusterDomain: '', cgroupRoot: '', resolvConf: '', seccompProfileRoot: '' },
-    tls: tls && new DynamicTls(tls),
-    clientCA: clientCA === undefined ? undefined : new DynamicTls({ ca: clientCA }),
-  };
-}
 
 /** Everything that runs the node's pods. A suspension discards it. */
 interface PodStack {

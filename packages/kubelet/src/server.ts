@@ -16,7 +16,8 @@ import { CertificateManager } from './certificate/certificate-manager.ts';
 import { CertificateMetrics } from './certificate/certificate-metrics.ts';
 import { CertificateStore } from './certificate/certificate-store.ts';
 import { clientCertificateStore, followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
-import { Kubelet, type KubeletOptions } from './kubelet.ts';
+import type { KubeletOptions } from './kubelet-options.ts';
+import { Kubelet } from './kubelet.ts';
 import { heartbeatTimeoutMs } from './node/node-agent.ts';
 import { nodeIPsOf } from './plan/pod-network.ts';
 
