@@ -103,6 +103,14 @@ export function defineResource<T extends KubeObject>(definition: Definition): Re
   };
 }
 
+/**
+ * Whether the API server defines the resource itself, as opposed to serving it for a CustomResourceDefinition. Not for resources
+ * that a client has read from discovery, since none of those has a schema.
+ */
+export function isBuiltIn(resource: { readonly schema?: unknown }): boolean {
+  return resource.schema === undefined;
+}
+
 /** Formats a group and version as an apiVersion, such as `v1` or `apps/v1`. */
 export function apiVersionOf({ group, version }: { readonly group: string; readonly version: string }): string {
   return group === '' ? version : `${group}/${version}`;

@@ -1,6 +1,6 @@
 /** OpenAPI definitions of the models, with Kubernetes' extensions. */
 import type { FieldSchema, FieldType, ModelSchema } from '../schema.ts';
-import type { Resource } from '../resource.ts';
+import { isBuiltIn, type Resource } from '../resource.ts';
 import { builtInDocs, builtInSchemas, schemaOf } from '../schemas.ts';
 import { customDefinition, customListDefinition } from './custom-definitions.ts';
 import type { OpenApiSchema, OpenApiVersion } from './openapi-schema.ts';
@@ -77,7 +77,7 @@ class Definitions {
 
   constructor(version: OpenApiVersion, resources: readonly Resource[]) {
     this.#version = version;
-    this.#custom = new Map(resources.filter((each) => each.schema !== undefined).map((each) => [each.model, each]));
+    this.#custom = new Map(resources.filter((each) => !isBuiltIn(each)).map((each) => [each.model, each]));
   }
 
   /** The definitions collected so far, sorted by name. */
@@ -213,8 +213,9 @@ export function newDefinitions(version: OpenApiVersion, resources: readonly Reso
 export type { Definitions };
 
 /** Name of the model of a kind's list, if there is one. */
-export function listModelOf({ model, schema, kind, version }: Resource): string | undefined {
-  if (schema !== undefined) return `${model}List`;
+export function listModelOf(resource: Resource): string | undefined {
+  const { model, kind, version } = resource;
+  if (!isBuiltIn(resource)) return `${model}List`;
   // Only the item's name needs its group if another group has a type of that name, but no list of them.
   return [`${model}List`, `${version.toUpperCase()}${kind}List`].find((each) => Object.hasOwn(builtInSchemas(), each));
 }

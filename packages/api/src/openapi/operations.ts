@@ -1,6 +1,6 @@
 /** Describes the operations of resources in a form common to OpenAPI v2 and v3. */
 import { patchTypes } from '../patch/patch-types.ts';
-import type { Resource, SubresourceDefinition } from '../resource.ts';
+import { isBuiltIn, type Resource, type SubresourceDefinition } from '../resource.ts';
 import type { GroupVersionKind } from '../schema.ts';
 
 export interface Parameter {
@@ -312,6 +312,6 @@ export function operationsOf(resource: Resource, listModel: string | undefined):
     ...each,
     description: each.description.replaceAll('  ', ' '),
     // Custom resources have no merge keys, so they do not support strategic merge patch.
-    ...(resource.schema === undefined ? {} : { patchTypes: [patchTypes.json, patchTypes.merge] }),
+    ...(isBuiltIn(resource) ? {} : { patchTypes: [patchTypes.json, patchTypes.merge] }),
   }));
 }

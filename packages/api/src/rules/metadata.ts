@@ -2,7 +2,7 @@
 import { fieldForbidden, fieldInvalid, fieldRequired, fieldTooLong, type FieldError } from '../field-error.ts';
 import type { ObjectMeta, OwnerReference } from '../object.ts';
 import { pushAll } from '../push-all.ts';
-import type { Resource } from '../resource.ts';
+import { isBuiltIn, type Resource } from '../resource.ts';
 import {
   isDns1123Label,
   isDns1123Subdomain,
@@ -125,8 +125,8 @@ const extensionGroups: ReadonlySet<string> = new Set([
 ]);
 export const standardFinalizers: ReadonlySet<string> = new Set(['orphan', 'foregroundDeletion', 'kubernetes']);
 
-function validateFinalizers(finalizers: readonly string[] | undefined, { group, schema }: MetaResource): FieldError[] {
-  const isExtension = schema !== undefined || extensionGroups.has(group);
+function validateFinalizers(finalizers: readonly string[] | undefined, resource: MetaResource): FieldError[] {
+  const isExtension = !isBuiltIn(resource) || extensionGroups.has(resource.group);
   const errors: FieldError[] = [];
   const all = finalizers ?? [];
   for (const finalizer of all)

@@ -1,5 +1,5 @@
 /** Determines which kinds maintain `metadata.generation`. */
-import type { Resource } from '@naru/api';
+import { isBuiltIn, type Resource } from '@naru/api';
 
 const generationGroups: ReadonlySet<string> = new Set([
   'admissionregistration.k8s.io',
@@ -26,8 +26,9 @@ const generationResources: ReadonlySet<string> = new Set([
 const withoutGeneration: ReadonlySet<string> = new Set(['controllerrevisions', 'ipaddresses', 'servicecidrs']);
 
 /** Whether the kind's objects have metadata.generation. */
-export function tracksGeneration({ group, resource, schema }: Resource): boolean {
-  if (schema !== undefined) return true;
+export function tracksGeneration(kind: Resource): boolean {
+  if (!isBuiltIn(kind)) return true;
+  const { group, resource } = kind;
   if (withoutGeneration.has(resource)) return false;
   return generationGroups.has(group) || generationResources.has(resource);
 }

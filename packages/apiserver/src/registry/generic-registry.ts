@@ -3,10 +3,12 @@ import {
   apiVersionOf,
   customResourceDefinitions,
   equalJson,
+  type FieldError,
   fieldInvalid,
   formatTime,
   generateName,
   ignoreTimestamps,
+  isBuiltIn,
   namespaceOf,
   newAlreadyExists,
   newConflict,
@@ -16,9 +18,8 @@ import {
   newUnknownError,
   normalizeZeroValues,
   pods,
-  StatusError,
-  type FieldError,
   type Resource,
+  StatusError,
   type Stored,
   type UnstructuredObject,
 } from '@naru/api';
@@ -221,7 +222,7 @@ export class GenericRegistry {
     else if (this.#hasStatus) delete object['status'];
     this.hooks.prepare?.(object, undefined);
     if (strategy.emptyStatus !== undefined) object['status'] ??= structuredClone(strategy.emptyStatus);
-    if (resource.schema === undefined) normalizeZeroValues(resource.model, object);
+    if (isBuiltIn(resource)) normalizeZeroValues(resource.model, object);
     const errors = await this.#pass(() => strategy.validate?.(object, strategyContext(context)) ?? []);
     this.check(object, [...validateObjectMeta(object.metadata, resource), ...errors]);
     for (const warning of strategy.warnings?.(object) ?? []) context.warn(warning);
@@ -261,7 +262,7 @@ export class GenericRegistry {
    * values or fewer defaults, which must not count as a change.
    */
   #normalizeStored(object: UnstructuredObject): void {
-    if (this.resource.schema !== undefined) return;
+    if (!isBuiltIn(this.resource)) return;
     normalizeZeroValues(this.resource.model, object);
     this.strategy.applyDefaults?.(object);
   }
@@ -333,7 +334,7 @@ export class GenericRegistry {
     else if (this.#options.storageVersion === undefined) ownWrites.expectDelete(key, removed);
     let result: WriteResult;
     try {
-      result = await write(this.resource.schema === undefined ? toStoredValue(value) : value);
+      result = await write(isBuiltIn(this.resource) ? toStoredValue(value) : value);
     } catch (error) {
       ownWrites.cancel(key);
       if (!isTooLarge(error)) throw error;
@@ -413,8 +414,7 @@ export class GenericRegistry {
     // Compare the stored forms, because an unchanged object must be rewritten if it is stored in an outdated version.
     const before = toStore === object ? old : decodeObject(stored.value, stored.modRevision);
     // A built-in kind has one storage version, but its stored form may have other zero values than `old`.
-    const isSame =
-      equalJson(before, toStore) || (before !== old && this.resource.schema === undefined && equalJson(old, object));
+    const isSame = equalJson(before, toStore) || (before !== old && isBuiltIn(this.resource) && equalJson(old, object));
     if (!remove && isSame && !(await this.store.isStale(key))) {
       await transition?.rollback();
       return { object, bytes: responseBytes(encodeObject(object), stored.modRevision), effect: 'none' };
@@ -537,7 +537,7 @@ export class GenericRegistry {
     errors: readonly FieldError[] = [],
     validateOld: () => readonly FieldError[] | undefined,
   ): readonly FieldError[] {
-    return this.resource.schema === undefined ? withoutOldErrors(errors, () => validateOld() ?? []) : errors;
+    return isBuiltIn(this.resource) ? withoutOldErrors(errors, () => validateOld() ?? []) : errors;
   }
 
   #dropUnusedFields(write: Parameters<typeof dropUnusedFields>[1], context: RequestContext): void {

@@ -2,7 +2,7 @@
  * Limits the total size of the stored objects, because the caches keep them in memory. The store's quota refuses every put, which
  * stops leader election and graceful deletion. The budget refuses only growth, so a full cluster keeps running.
  */
-import { newForbidden, type GroupResource } from '@naru/api';
+import { type GroupResource, isBuiltIn, newForbidden } from '@naru/api';
 import type { WatchCache } from '../cache/watch-cache.ts';
 import { classOf, isLease, limitsOf, type BudgetWrite } from './write-class.ts';
 
@@ -22,9 +22,9 @@ interface Counted {
 }
 
 /** The part of the budget that `count` objects with `bytes` of JSON use. Parsed objects take several times their size. */
-function costOf({ resource, schema }: Counted['resource'], count: number, bytes: number): number {
-  if (schema !== undefined || opaque.has(resource)) return count * OBJECT_OVERHEAD_BYTES + bytes;
-  if (resource === 'customresourcedefinitions') return count * DEFINITION_OVERHEAD_BYTES + 4 * bytes;
+function costOf(kind: Counted['resource'], count: number, bytes: number): number {
+  if (!isBuiltIn(kind) || opaque.has(kind.resource)) return count * OBJECT_OVERHEAD_BYTES + bytes;
+  if (kind.resource === 'customresourcedefinitions') return count * DEFINITION_OVERHEAD_BYTES + 4 * bytes;
   return count * OBJECT_OVERHEAD_BYTES + 3 * bytes;
 }
 

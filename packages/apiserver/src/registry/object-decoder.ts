@@ -4,12 +4,13 @@ import {
   builtInResources,
   decodeCustomObject,
   decodeObject,
+  type DefaultingOptions,
   fieldInvalid,
+  type FieldValidation,
+  isBuiltIn,
   newBadRequest,
   newInvalid,
   parseApiVersion,
-  type DefaultingOptions,
-  type FieldValidation,
   type Resource,
   type StatusError,
   type UnstructuredObject,
@@ -61,7 +62,7 @@ const coreScheme = 'pkg/api/legacyscheme/scheme.go:30';
 function newOtherKind(value: Record<string, unknown>, given: TypeMeta, expected: BodyKind): StatusError {
   const { group, version } = parseApiVersion(given.apiVersion);
   const isSameKind = given.kind === expected.kind;
-  if (expected.schema !== undefined && !isSameKind) {
+  if (!isBuiltIn(expected) && !isSameKind) {
     const { name = '' } = (value['metadata'] ?? {}) as { name?: string };
     const problem = fieldInvalid('kind', given.kind, `must be ${expected.kind}`);
     return newInvalid({ group: expected.group, kind: given.kind }, name, [problem]);
@@ -69,7 +70,7 @@ function newOtherKind(value: Record<string, unknown>, given: TypeMeta, expected:
   const isKnown = builtInResources.some(
     (each) => each.kind === given.kind && each.group === group && each.version === version,
   );
-  if (isSameKind && (isKnown || expected.schema !== undefined))
+  if (isSameKind && (isKnown || !isBuiltIn(expected)))
     return newBadRequest(
       `the API version in the data (${given.apiVersion}) does not match the expected API version (${apiVersionOf(expected)})`,
     );

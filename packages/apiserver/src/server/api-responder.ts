@@ -1,5 +1,6 @@
 /** Writes API responses in the negotiated media type. */
 import {
+  isBuiltIn,
   isStatusError,
   newBadRequest,
   newInternalError,
@@ -52,7 +53,7 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   }
   const { registry, code, view } = answer;
   // A Table of a built-in kind is the same in every version.
-  const isStoredTable = mediaType.as === 'table' && view?.served.schema === undefined;
+  const isStoredTable = mediaType.as === 'table' && (view === undefined || isBuiltIn(view.served));
   const bytes = view === undefined || isStoredTable ? answer.bytes : viewBytes(view, answer.bytes);
   if (mediaType.as === 'object' && mediaType.encoding === 'json' && !pretty) {
     auditResponse(response, () => parseCached(bytes));

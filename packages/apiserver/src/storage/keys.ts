@@ -1,5 +1,5 @@
 /** Storage keys in upstream's layout, `/registry/<resource>/[<namespace>/]<name>`. */
-import type { Resource } from '@naru/api';
+import { isBuiltIn, type Resource } from '@naru/api';
 
 /** Resources whose key prefix differs from their name, as upstream. */
 const specialPrefixes: Readonly<Record<string, string>> = {
@@ -17,7 +17,7 @@ const prefixedGroups: ReadonlySet<string> = new Set(['apiextensions.k8s.io', 'ap
 export function resourcePrefix(resource: Resource, etcdPrefix = '/registry'): string {
   const special = specialPrefixes[`${resource.resource}.${resource.group}`];
   if (special !== undefined) return `${etcdPrefix}/${special}/`;
-  return prefixedGroups.has(resource.group) || resource.schema !== undefined
+  return prefixedGroups.has(resource.group) || !isBuiltIn(resource)
     ? `${etcdPrefix}/${resource.group}/${resource.resource}/`
     : `${etcdPrefix}/${resource.resource}/`;
 }

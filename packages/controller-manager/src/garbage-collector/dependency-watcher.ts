@@ -189,7 +189,7 @@ export class DependencyWatcher implements AsyncDisposable {
 
   /** A built-in resource is never removed, so its informer can be a shared one, which outlives a suspension. */
   #builtInInformer(resource: Resource, signal: AbortSignal): Informer<KubeObject> | undefined {
-    if (!isBuiltIn(resource)) return undefined;
+    if (!hasBuiltInName(resource)) return undefined;
     const informer = this.#context.informers.informer(resource, { metadataOnly: true, transform: metadataOnly });
     informer.start(signal);
     return informer;
@@ -227,6 +227,6 @@ function metadataOnly({ apiVersion, kind, metadata }: Stored): Stored {
   };
 }
 
-export function isBuiltIn({ group, resource }: Resource): boolean {
+export function hasBuiltInName({ group, resource }: Resource): boolean {
   return builtInResources.some((each) => each.group === group && each.resource === resource);
 }

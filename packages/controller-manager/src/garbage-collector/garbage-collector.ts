@@ -3,7 +3,7 @@ import { Controller, isUnserved, type EventRecorder, type ReconcileResult } from
 import { realTime } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { AbsentOwners } from './absent-owners.ts';
-import { DependencyWatcher, isBuiltIn } from './dependency-watcher.ts';
+import { DependencyWatcher, hasBuiltInName } from './dependency-watcher.ts';
 import { formatIdentity, identityOf, type Identity } from './plan/identity.ts';
 import {
   blockingDependents,
@@ -166,7 +166,7 @@ export class GarbageCollector implements ControlLoop {
   async #deleteAsObserved(node: GraphNode, identity: Identity, signal: AbortSignal): Promise<boolean> {
     const { resource, metadata, owners, namespace, apiVersion, kind } = node;
     // An aggregated API server may ignore preconditions, and would delete a dependent that has just been orphaned.
-    if (resource === undefined || !isBuiltIn(resource)) return false;
+    if (resource === undefined || !hasBuiltInName(resource)) return false;
     if (metadata?.resourceVersion === undefined || isTerminating(node) || owners.length === 0) return false;
     if (!owners.every((reference) => this.#isKnownAbsent(reference, namespace))) return false;
     const states = new Map(owners.map((reference) => [reference, 'dangling'] as const));

@@ -33,7 +33,7 @@ function resourcesOf({ items }: GroupDiscoveryList): Resource[] {
   );
 }
 
-const isBuiltIn = (resource: Resource): boolean => findResource(resource) !== undefined;
+const hasBuiltInName = (resource: Resource): boolean => findResource(resource) !== undefined;
 
 /** The resources that kubectl's `NAME`, `NAME.GROUP` or `NAME.VERSION.GROUP` can mean. Short names have the lowest priority. */
 function matchName(resources: readonly Resource[], text: string): readonly Resource[] {
@@ -65,7 +65,7 @@ export class Discovery {
     const [first] = matches;
     if (first === undefined) throw new ClusterError(`the server doesn't have a resource type "${name}"`);
     const candidates = new Set(matches.map(formatGroupResource));
-    if (!isBuiltIn(first) && candidates.size > 1)
+    if (!hasBuiltInName(first) && candidates.size > 1)
       throw new ClusterError(`the resource type "${name}" is ambiguous; use one of ${[...candidates].join(', ')}`);
     return first;
   }
@@ -113,7 +113,7 @@ export class Discovery {
     if (cached.length > 0) return cached;
     const paths = this.#builtIn.length === 0 ? ['/api', '/apis'] : ['/apis'];
     const resources = await this.#fetch(paths);
-    if (paths.includes('/api')) this.#builtIn = resources.filter(isBuiltIn);
+    if (paths.includes('/api')) this.#builtIn = resources.filter(hasBuiltInName);
     const builtIn = match(this.#builtIn);
     return builtIn.length > 0 ? builtIn : match(resources);
   }

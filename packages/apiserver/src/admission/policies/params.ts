@@ -3,10 +3,11 @@ import {
   builtInResources,
   customResourceDefinitions,
   defineResource,
-  labelSelectorFrom,
-  parseApiVersion,
+  isBuiltIn,
   type KubeObject,
+  labelSelectorFrom,
   type Model,
+  parseApiVersion,
   type Resource,
 } from '@naru/api';
 import { CelError } from '@naru/cel';
@@ -68,12 +69,11 @@ async function find(
 ): Promise<readonly KubeObject[]> {
   const { name, selector } = paramRef;
   if (name !== undefined && name !== '') {
-    const cached = resource.schema === undefined ? store.get(resource, namespace, name) : undefined;
+    const cached = isBuiltIn(resource) ? store.get(resource, namespace, name) : undefined;
     const param = cached ?? (await store.getConsistent(resource, namespace, name));
     return param === undefined ? [] : [param];
   }
   const matcher = labelSelectorFrom(selector);
-  const all =
-    resource.schema === undefined ? store.list(resource, namespace) : await store.listConsistent(resource, namespace);
+  const all = isBuiltIn(resource) ? store.list(resource, namespace) : await store.listConsistent(resource, namespace);
   return all.filter(({ metadata }) => matcher.matches(metadata.labels));
 }

@@ -5,12 +5,13 @@
 import {
   builtInResources,
   customResourceDefinitions,
+  isBuiltIn,
   isNotFound,
-  validatingAdmissionPolicies,
   type JsonSchema,
   type KubeObject,
   type Resource,
   type UnstructuredObject,
+  validatingAdmissionPolicies,
 } from '@naru/api';
 import { WorkQueue, WorkQueueMetrics, type Clock, type Logger, type Registry } from '@naru/component';
 import type { ObjectChange } from '../../cache/object-observer.ts';
@@ -87,8 +88,8 @@ export class PolicyTypeChecks {
   }
 
   *#knownKinds(): Generator<KnownKind> {
-    for (const { group, version, resource, kind, model, schema } of builtInResources)
-      if (schema === undefined) yield { group, version, resource, kind, schema: { model } };
+    for (const { group, version, resource, kind, model } of builtInResources.filter(isBuiltIn))
+      yield { group, version, resource, kind, schema: { model } };
     for (const { spec } of this.#stack.caches.list(customResourceDefinitions))
       for (const version of spec.versions.filter(({ served }) => served)) {
         const { plural: resource, kind } = spec.names;

@@ -1,4 +1,4 @@
-import { conversionOf, newInternalError, type JsonObject, type UnstructuredObject } from '@naru/api';
+import { conversionOf, isBuiltIn, type JsonObject, newInternalError, type UnstructuredObject } from '@naru/api';
 import { strategyFor } from '../../registry/strategies/strategies.ts';
 import { checkObject } from '../../registry/object-decoder.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
@@ -19,7 +19,7 @@ export function applyMutatedObject(attributes: AdmissionAttributes, value: JsonO
       throw newInternalError((error as Error).message, { cause: error });
     }
     // Defaults belong to the storage version, and are applied after the conversion to it.
-    if (resource.schema === undefined && conversionOf(resource) === undefined)
+    if (isBuiltIn(resource) && conversionOf(resource) === undefined)
       strategyFor(resource).applyDefaults?.(value as unknown as UnstructuredObject);
   }
   replaceObject(object, value as unknown as UnstructuredObject);

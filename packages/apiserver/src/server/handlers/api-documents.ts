@@ -7,11 +7,12 @@ import {
   apiGroupListDocument,
   apiResourceListDocument,
   apiVersionsDocument,
+  isBuiltIn,
+  type JsonObject,
   openApiV2Document,
   openApiV3Document,
   openApiV3Index,
   openApiV3Path,
-  type JsonObject,
   type Resource,
 } from '@naru/api';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
@@ -159,7 +160,7 @@ export class ApiDocuments {
       let hash = this.#options.version;
       for (const resource of own) {
         hash = hashOf(hash + JSON.stringify(resource));
-        if (resource.schema !== undefined) yield nextTurn();
+        if (!isBuiltIn(resource)) yield nextTurn();
       }
       documents.push({ path, hash });
     }

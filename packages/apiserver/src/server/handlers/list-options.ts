@@ -1,21 +1,22 @@
 /** Query parameters of lists, watches and collections (metav1.ListOptions), checked as upstream does. */
 import {
   booleanParameter,
+  type FieldError,
   fieldForbidden,
   fieldNotSupported,
+  type FieldSelector,
   integerParameter,
+  isBuiltIn,
   newBadRequest,
   newExpired,
-  newInvalid,
   newFieldSelector,
+  newInvalid,
   newUnknownError,
   parseFieldSelector,
   parseLabelSelector,
-  StatusError,
-  type FieldError,
-  type FieldSelector,
   type Resource,
   type Selector,
+  StatusError,
 } from '@naru/api';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { WatchScope } from '../../cache/watcher-index.ts';
@@ -84,16 +85,13 @@ function storedSelector(
 }
 
 /** The error for an unsupported field selector. Upstream's wording depends on the kind. */
-function unknownField(
-  field: string,
-  selectable: ReadonlySet<string>,
-  { group, version, kind, schema }: Resource,
-): Error {
+function unknownField(field: string, selectable: ReadonlySet<string>, resource: Resource): Error {
+  const { group, version, kind } = resource;
   const quoted = JSON.stringify(field);
   if (group === 'batch' && kind === 'Job') return newBadRequest(`field label ${quoted} not supported for ${kind}`);
   if (group === 'resource.k8s.io' && selectable.has('spec.driver'))
     return newBadRequest(`field label not supported for ${group}/${version}, Kind=${kind}: ${field}`);
-  const own = schema !== undefined || [...selectable].some((each) => !each.startsWith('metadata.'));
+  const own = !isBuiltIn(resource) || [...selectable].some((each) => !each.startsWith('metadata.'));
   return newBadRequest(
     own
       ? `field label not supported: ${field}`

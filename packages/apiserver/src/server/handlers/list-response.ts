@@ -1,6 +1,6 @@
 /** Streams list responses from cached bytes, with backpressure. A whole list is never parsed or encoded in one piece. */
 import { constants, createGzip } from 'node:zlib';
-import { apiVersionOf, parseJson, type Resource } from '@naru/api';
+import { apiVersionOf, isBuiltIn, parseJson, type Resource } from '@naru/api';
 import { encodeYaml } from '@naru/component/configuration';
 import type { BodyWriter, HttpResponse } from '@naru/component/http2';
 import type { Steps } from '@naru/component';
@@ -52,7 +52,7 @@ export function objectListBody(resource: Resource, result: ListResult): ListBody
   );
   const typeMeta = Buffer.from(`{"kind":"${resource.kind}","apiVersion":"${apiVersion}",`);
   const { objects } = result;
-  if (resource.schema !== undefined) return customListBody(head, objects);
+  if (!isBuiltIn(resource)) return customListBody(head, objects);
   const items = itemsOf(objects, typeMeta);
   let length = head.length + listTail.length + Math.max(0, objects.length - 1);
   for (const object of objects) {
@@ -98,7 +98,7 @@ export function viewListBody(view: ReadView, result: ListResult): ListBody {
       `{"kind":"${listKindOf(view.served)}","apiVersion":"${apiVersionOf(view.served)}","metadata":${metadata},"items":[`,
     ),
     items: joined(result.objects, (object) => {
-      if (view.served.schema !== undefined) return [viewBytes(view, object.bytes)];
+      if (!isBuiltIn(view.served)) return [viewBytes(view, object.bytes)];
       const { kind: _kind, apiVersion: _apiVersion, ...rest } = view.fromStored(parseCached(object.bytes));
       return [JSON.stringify(rest)];
     }),

@@ -4,13 +4,14 @@ import {
   builtInResources,
   conversionOf,
   fieldInvalid,
+  isBuiltIn,
   isJsonObject,
   isStatusError,
+  type JsonObject,
+  jsonTypeOf,
   newBadRequest,
   newInvalid,
   patchTypes,
-  jsonTypeOf,
-  type JsonObject,
   type Resource,
   type UnstructuredObject,
 } from '@naru/api';
@@ -53,10 +54,10 @@ export class PatchBody {
     if (this.#body.mediaType === patchTypes.strategicMerge) {
       // Upstream converts the result to the resource's type, whichever type the patch names.
       for (const field of ['kind', 'apiVersion']) if (typeof patched[field] === 'string') patched[field] = '';
-    } else if (kind.schema === undefined && (patched['apiVersion'] ?? '') === '') {
+    } else if (isBuiltIn(kind) && (patched['apiVersion'] ?? '') === '') {
       // Without an apiVersion, upstream cannot decode the metadata of a built-in kind, and so finds no name.
       throw newMissingName(name);
-    } else if (kind.schema === undefined && patched['apiVersion'] !== apiVersionOf(kind)) {
+    } else if (isBuiltIn(kind) && patched['apiVersion'] !== apiVersionOf(kind)) {
       const versions = builtInResources.filter((each) => each.group === kind.group && each.kind === kind.kind);
       dropped = versions.flatMap((each) => convertRemovedVersion(patched, each));
       named = versions.find((each) => apiVersionOf(each) === patched['apiVersion'] && each.version !== kind.version);

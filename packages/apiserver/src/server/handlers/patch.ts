@@ -1,18 +1,19 @@
 /** Patch requests: JSON patch, merge patch, strategic merge patch and server-side apply. */
 import {
-  booleanParameter,
   apiVersionOf,
+  type Application,
   applyConfiguration,
   applyJsonPatch,
   applyMergePatch,
   applyStrategicMergePatchTo,
+  booleanParameter,
   cloneJson,
   formatTime,
+  isBuiltIn,
   isStatusError,
   newBadRequest,
   newTypedPatchError,
   patchTypes,
-  type Application,
   type Resource,
   type UnstructuredObject,
 } from '@naru/api';
@@ -47,7 +48,7 @@ export function newPatch(
   const body = requiredBody(request);
   // Custom resources have no merge keys, so neither they nor their subresources support strategic merge patch.
   const customTypes = [patchTypes.json, patchTypes.merge, patchTypes.apply];
-  if (resource.schema !== undefined && !customTypes.some((each) => each === body.mediaType))
+  if (!isBuiltIn(resource) && !customTypes.some((each) => each === body.mediaType))
     throw unsupportedMediaType(customTypes);
   const apply = applierOf(body.mediaType, kind);
   const patch = new PatchBody(body, context);
@@ -73,7 +74,7 @@ export function newApplyPatch(
 ): (old: UnstructuredObject | undefined) => Promise<UnstructuredObject> {
   const given = configurationIn(request, kind.kind, context);
   checkConfiguration(given, kind);
-  const isCustom = kind.schema !== undefined;
+  const isCustom = !isBuiltIn(kind);
   // Validate a copy, so that pruning, defaulting and normalization do not affect which fields the client owns.
   if (isCustom) checkObject(cloneJson(given), { ...kind, schema: {} }, { ...context, fieldValidation: 'Ignore' });
   else checkFields(given, kind, context);

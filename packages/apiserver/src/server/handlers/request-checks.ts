@@ -1,5 +1,5 @@
 /** Errors and checks that the resource and subresource handlers share. */
-import { newBadRequest, newStatusError, type Resource, type UnstructuredObject } from '@naru/api';
+import { isBuiltIn, newBadRequest, newStatusError, type Resource, type UnstructuredObject } from '@naru/api';
 import type { BodyKind } from '../../registry/object-decoder.ts';
 import type { RequestInfo } from '../../request/request-info.ts';
 
@@ -20,11 +20,10 @@ export function verbNotAllowed(): Error {
  */
 export function checkPath(info: RequestInfo, resource: Resource): void {
   const { namespace, name, subresource, verb } = info;
-  const isBuiltIn = resource.schema === undefined;
   // For custom resources, `namespaces//` is the same as no namespace.
-  const isInNamespace = isBuiltIn ? info.isInNamespace : namespace !== '';
+  const isInNamespace = isBuiltIn(resource) ? info.isInNamespace : namespace !== '';
   if ((isInNamespace && !resource.namespaced) || (info.rest !== '' && subresource !== 'proxy')) throw noSuchResource();
-  if (isBuiltIn && subresource !== '') {
+  if (isBuiltIn(resource) && subresource !== '') {
     if (verb === 'watch' || !resource.subresources.some((each) => each.name === subresource)) throw noSuchResource();
     if (name === '') throw newBadRequest('name must be provided');
   }

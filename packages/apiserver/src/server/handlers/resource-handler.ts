@@ -3,15 +3,16 @@ import {
   apiVersionOf,
   booleanParameter,
   cloneJson,
+  type DeleteOptions,
   isAlreadyExists,
+  isBuiltIn,
   isNotFound,
   newBadRequest,
   newConflict,
-  statusReasons,
-  type DeleteOptions,
   type ObjectMeta,
   type Resource,
   type Status,
+  statusReasons,
   type Stored,
   type UnstructuredObject,
 } from '@naru/api';
@@ -105,7 +106,7 @@ export class ResourceHandler {
     const isServed = info.subresource === '' || resource.subresources.some(({ name }) => name === info.subresource);
     if (isServed && deprecation !== undefined) {
       request.warnings.add(deprecation);
-      if (resource.schema === undefined) request.audit?.annotate('k8s.io/deprecated', 'true');
+      if (isBuiltIn(resource)) request.audit?.annotate('k8s.io/deprecated', 'true');
     }
     checkPath(info, resource);
     if (isServed) auditRequestBody(request, served);

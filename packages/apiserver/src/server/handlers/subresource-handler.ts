@@ -3,11 +3,12 @@ import {
   apiVersionOf,
   booleanParameter,
   cloneJson,
+  type DeleteOptions,
+  isBuiltIn,
   newBadRequest,
   newMethodNotSupported,
   newNotFound,
   parseJson,
-  type DeleteOptions,
   type Pod,
   type Status,
   type Stored,
@@ -75,7 +76,7 @@ export class SubresourceHandler {
   async handle(request: ApiRequest, served: ServedResource): Promise<ApiResponse> {
     const { info } = request;
     const definition = served.resource.subresources.find((each) => each.name === info.subresource);
-    if (served.resource.schema !== undefined) {
+    if (!isBuiltIn(served.resource)) {
       if (definition === undefined) throw newNotFound(served.resource, info.name);
       if (!definition.verbs.includes(info.verb)) throw newMethodNotSupported(served.resource, info.verb);
     }
