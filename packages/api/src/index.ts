@@ -1,3 +1,4 @@
+export * from './bounded-map.ts';
 export * from './condition.ts';
 export * from './conversion.ts';
 export * from './cron-schedule.ts';

@@ -1,7 +1,7 @@
-import { controllerOf, pods, shareJson, type KubeObject, type Pod } from '@naru/api';
+import { BoundedMap, controllerOf, type KubeObject, type Pod, pods, shareJson } from '@naru/api';
 import { withoutManagedFields } from './shared-informer.ts';
 
-/** When this many owners are known, all are forgotten. */
+/** The most owners whose last pod is remembered. */
 const OWNERS_MAX = 1024;
 
 /**
@@ -10,7 +10,7 @@ const OWNERS_MAX = 1024;
  */
 export function newCompactingTransform(): <T extends KubeObject>(object: T, previous?: T) => T {
   /** The last pod received, by the UID of its controller. */
-  const byOwner = new Map<string, Pod>();
+  const byOwner = new BoundedMap<string, Pod>(OWNERS_MAX);
   let last: Pod | undefined;
   const share = (pod: Pod, previous: Pod | undefined): void => {
     const owner = controllerOf(pod)?.uid ?? '';
@@ -20,7 +20,6 @@ export function newCompactingTransform(): <T extends KubeObject>(object: T, prev
     if (pod.spec !== undefined) pod.spec = shareJson(pod.spec, model?.spec);
     // Pods tend to pass through the same states together, so a status is more like a sibling's than like the previous one.
     if (pod.status !== undefined) pod.status = shareJson(pod.status, similar?.status);
-    if (byOwner.size >= OWNERS_MAX) byOwner.clear();
     byOwner.set(owner, pod);
     last = pod;
   };

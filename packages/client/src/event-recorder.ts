@@ -1,11 +1,12 @@
 import {
   apiVersionOf,
+  BoundedMap,
+  type CoreEvent,
   derivedName,
   events,
   formatTime,
   isAlreadyExists,
   isStatusError,
-  type CoreEvent,
   type KubeObject,
   type Named,
 } from '@naru/api';
@@ -74,9 +75,9 @@ export class EventRecorder implements AsyncDisposable {
   readonly #options: EventRecorderOptions;
   readonly #clock: Clock;
   readonly #queue: Named<CoreEvent>[] = [];
-  readonly #recorded = new Map<string, Recorded>();
-  readonly #similar = new Map<string, Similar>();
-  readonly #tokens = new Map<string, { tokens: number; atMs: number }>();
+  readonly #recorded = new BoundedMap<string, Recorded>(LRU_ENTRIES_MAX);
+  readonly #similar = new BoundedMap<string, Similar>(LRU_ENTRIES_MAX);
+  readonly #tokens = new BoundedMap<string, { tokens: number; atMs: number }>(LRU_ENTRIES_MAX);
   readonly #stop = new AbortController();
   #sending: Promise<void> | undefined;
   /** Whether `event` was called since the last batch was taken. */
@@ -210,7 +211,7 @@ export class EventRecorder implements AsyncDisposable {
     let similar = this.#similar.get(key);
     if (similar === undefined || nowMs - similar.startedMs > SIMILAR_INTERVAL_MS)
       similar = { messages: new Set(), startedMs: nowMs };
-    setLru(this.#similar, key, similar);
+    this.#similar.set(key, similar);
     if (similar.messages.size < SIMILAR_MAX) similar.messages.add(event.message ?? '');
     if (similar.messages.size < SIMILAR_MAX) return event;
     return { ...event, message: `(combined from similar events): ${event.message}` };
@@ -226,7 +227,7 @@ export class EventRecorder implements AsyncDisposable {
       const patch = { count, lastTimestamp: event.lastTimestamp, message: event.message };
       try {
         await client.patch(events, known.name, 'strategic', patch, options);
-        setLru(this.#recorded, key, { ...known, count });
+        this.#recorded.set(key, { ...known, count });
         return;
       } catch (error) {
         if (!isStatusError(error) || error.code !== 404) throw error;
@@ -234,7 +235,7 @@ export class EventRecorder implements AsyncDisposable {
       }
     }
     await client.create(events, event, options);
-    setLru(this.#recorded, key, {
+    this.#recorded.set(key, {
       name: event.metadata.name,
       count: 1,
       firstTimestamp: String(event.firstTimestamp),
@@ -246,7 +247,7 @@ export class EventRecorder implements AsyncDisposable {
     const nowMs = this.#clock.monotonic();
     const bucket = this.#tokens.get(key) ?? { tokens: BURST, atMs: nowMs };
     const tokens = Math.min(BURST, bucket.tokens + (nowMs - bucket.atMs) / REFILL_MS);
-    setLru(this.#tokens, key, { tokens: tokens >= 1 ? tokens - 1 : tokens, atMs: nowMs });
+    this.#tokens.set(key, { tokens: tokens >= 1 ? tokens - 1 : tokens, atMs: nowMs });
     return tokens >= 1;
   }
 }
@@ -262,15 +263,4 @@ function similarKey(event: CoreEvent): string {
 function duplicateKey(event: CoreEvent): string {
   const message = event.message?.startsWith('(combined from similar events)') === true ? '' : event.message;
   return `${similarKey(event)}${JSON.stringify([event.involvedObject.fieldPath, message])}`;
-}
-
-/** Sets a key as the most recently used, and evicts the least recently used key if the map is over its limit. */
-function setLru<V>(map: Map<string, V>, key: string, value: V): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size <= LRU_ENTRIES_MAX) return;
-  for (const oldest of map.keys()) {
-    map.delete(oldest);
-    return;
-  }
 }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { questionKey, type Query } from './message/query.ts';
 import {
@@ -30,7 +31,7 @@ const keyOf = ({ flags, edns, question }: Query): string => `${flags} ${edns?.dn
 /** Caches the positive and negative responses of upstream resolvers for their TTL. */
 export class UpstreamCache {
   /** Invariant: ordered by last use. */
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new BoundedMap<string, Entry>(RESPONSES_MAX);
   readonly #clock: Clock;
   readonly #ttlMax: number;
 
@@ -66,10 +67,8 @@ export class UpstreamCache {
     if (ttl === 0 || query.isPersonal || received.message.length > RESPONSE_BYTES_MAX) return received.message;
     const key = keyOf(query);
     const response = reusable(received, query);
-    this.#entries.delete(key);
     const type = isDenial(received.message) ? 'denial' : 'success';
     this.#entries.set(key, { response, type, expiresMs: this.#clock.monotonic() + ttl * 1000, uses: 0 });
-    if (this.#entries.size > RESPONSES_MAX) this.#entries.delete(this.#entries.keys().next().value ?? '');
     return writeReused(response, query, { ttl, rotation: 0 });
   }
 }

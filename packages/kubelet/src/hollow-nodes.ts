@@ -1,11 +1,12 @@
 import {
-  HOLLOW_NODES_MAX,
-  nodes,
-  pods,
+  BoundedMap,
   type GroupedNode,
+  HOLLOW_NODES_MAX,
   type KubeObject,
   type Node,
+  nodes,
   type Pod,
+  pods,
   type Resource,
 } from '@naru/api';
 import {
@@ -61,7 +62,7 @@ export class HollowNodes implements AsyncDisposable {
   readonly #shared: SharedParts;
   readonly #resources: AsyncDisposableStack;
   /** The latest port of each node. */
-  readonly #ports = new Map<string, number>();
+  readonly #ports = new BoundedMap<string, number>(PORTS_MAX);
 
   static async start(options: HollowNodesOptions, environment: Environment): Promise<HollowNodes> {
     await using stack = new AsyncDisposableStack();
@@ -145,7 +146,6 @@ export class HollowNodes implements AsyncDisposable {
       return await this.#start(node, 0, environment);
     });
     this.#ports.set(node.name, kubelet.port);
-    if (this.#ports.size > PORTS_MAX) this.#ports.delete(this.#ports.keys().next().value ?? '');
     return kubelet;
   }
 

@@ -1,8 +1,9 @@
 import { RE2JS } from 're2js';
+import { BoundedMap } from '../bounded-map.ts';
 
-const compiled = new Map<string, RE2JS>();
-/** Cache capacity. Patterns come from CRDs and policies, so there are few. The cache is cleared when it is full. */
+/** Cache capacity. Patterns come from CRDs and policies, so there are few. */
 const COMPILED_MAX = 1000;
+const compiled = new BoundedMap<string, RE2JS>(COMPILED_MAX);
 
 /**
  * Compiles and caches a user-supplied regular expression in Go's (RE2) syntax. Matching takes linear time for any pattern.
@@ -12,7 +13,6 @@ export function compilePattern(pattern: string): RE2JS {
   const known = compiled.get(pattern);
   if (known !== undefined) return known;
   const fresh = RE2JS.compile(pattern);
-  if (compiled.size >= COMPILED_MAX) compiled.clear();
   compiled.set(pattern, fresh);
   return fresh;
 }

@@ -1,4 +1,4 @@
-import { newStatusError, type CoreEvent } from '@naru/api';
+import { BoundedMap, type CoreEvent, newStatusError } from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { ValueOf } from '@naru/component/configuration';
 import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
@@ -22,7 +22,10 @@ const keyOf: Readonly<Record<EventLimit['type'], (attributes: AdmissionAttribute
 
 /** Limits the rate at which Events are written. Each limit has token buckets, of which it keeps the most recently used. */
 export function eventRateLimit(limits: readonly EventLimit[], clock: Clock): AdmissionPlugin {
-  const limiters = limits.map((limit) => ({ ...limit, buckets: new Map<string, { tokens: number; atMs: number }>() }));
+  const limiters = limits.map((limit) => ({
+    ...limit,
+    buckets: new BoundedMap<string, { tokens: number; atMs: number }>((limit.cacheSize ?? 0) || DEFAULT_CACHE_SIZE),
+  }));
   return {
     name: 'EventRateLimit',
     handles: (operation, resource) =>
@@ -31,13 +34,11 @@ export function eventRateLimit(limits: readonly EventLimit[], clock: Clock): Adm
       if (attributes.dryRun) return;
       const nowMs = clock.monotonic();
       // An event takes a token of every limit, also if another one rejects it.
-      const errors = limiters.flatMap(({ type, qps, burst, cacheSize = 0, buckets }) => {
+      const errors = limiters.flatMap(({ type, qps, burst, buckets }) => {
         const key = keyOf[type](attributes);
         const last = buckets.get(key) ?? { tokens: burst, atMs: nowMs };
         const tokens = Math.min(burst, last.tokens + ((nowMs - last.atMs) * qps) / 1000);
-        buckets.delete(key);
         buckets.set(key, { tokens: tokens < 1 ? tokens : tokens - 1, atMs: nowMs });
-        if (buckets.size > (cacheSize || DEFAULT_CACHE_SIZE)) buckets.delete(buckets.keys().next().value ?? '');
         return tokens < 1 ? [`limit reached on type ${type} for key ${key}`] : [];
       });
       if (errors.length === 0) return;

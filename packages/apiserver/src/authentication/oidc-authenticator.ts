@@ -1,6 +1,6 @@
 /** Authenticates OIDC ID tokens. */
 import { createHash } from 'node:crypto';
-import { isJsonObject } from '@naru/api';
+import { BoundedMap, isJsonObject } from '@naru/api';
 import { decodeJwt, ExpiringCache, trustedAuthorities, type Claims, type Clock, type Logger } from '@naru/component';
 import { lenientAgent } from '@naru/component/lenient-agent';
 import type { Agent } from 'undici';
@@ -52,7 +52,7 @@ export class OidcAuthenticator {
   readonly #agent: Agent;
   readonly #cache: ExpiringCache<UserInfo | undefined>;
   readonly #issuer: OidcIssuer;
-  readonly #claimIssuers = new Map<string, OidcIssuer>();
+  readonly #claimIssuers = new BoundedMap<string, OidcIssuer>(CLAIM_ISSUERS_MAX);
 
   constructor(options: OidcOptions, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#options = options;
@@ -121,7 +121,6 @@ export class OidcAuthenticator {
   #claimIssuer(url: string): OidcIssuer {
     if (url === this.#options.issuerUrl) return this.#issuer;
     const issuer = this.#claimIssuers.get(url) ?? new OidcIssuer(url, this.#agent);
-    if (this.#claimIssuers.size >= CLAIM_ISSUERS_MAX) this.#claimIssuers.clear();
     this.#claimIssuers.set(url, issuer);
     return issuer;
   }

@@ -1,4 +1,4 @@
-import { namespaceOf, nodes, pods, secrets, serviceAccounts, type Resource, type Stored } from '@naru/api';
+import { BoundedMap, namespaceOf, nodes, pods, type Resource, secrets, serviceAccounts, type Stored } from '@naru/api';
 import { decodeJwt, isJwtSignedBy, issueJwt, type Claims, type Clock } from '@naru/component';
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import type { StoredObjects } from '../cache/stored-objects.ts';
@@ -69,7 +69,7 @@ export class ServiceAccountTokens {
   readonly #options: ServiceAccountTokenOptions;
   readonly #publicKeys: readonly KeyObject[];
   /** Tokens with a verified signature. Only the signature is cached; bound objects are checked on every use. */
-  readonly #verified = new Set<string>();
+  readonly #verified = new BoundedMap<string, true>(VERIFIED_MAX);
 
   constructor(options: ServiceAccountTokenOptions) {
     this.#options = options;
@@ -136,8 +136,7 @@ export class ServiceAccountTokens {
 
   async #verify(token: string): Promise<boolean> {
     if (!(await isJwtSignedBy(token, this.#publicKeys))) return false;
-    if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear();
-    this.#verified.add(token);
+    this.#verified.set(token, true);
     return true;
   }
 

@@ -7,12 +7,13 @@
  */
 import { createHash } from 'node:crypto';
 import {
-  flowSchemas,
-  priorityLevelConfigurations,
+  BoundedMap,
   type FlowSchema,
+  flowSchemas,
   type KubeObject,
   type Model,
   type PriorityLevelConfiguration,
+  priorityLevelConfigurations,
   type Stored,
 } from '@naru/api';
 import type { Clock } from '@naru/component';
@@ -323,10 +324,9 @@ function queuingOf({ spec }: PriorityLevelConfiguration): Queuing | undefined {
 
 function handOf(level: Level, schema: string, distinguisher: string): readonly number[] {
   let hands = level.hands.get(schema);
-  if (hands === undefined) level.hands.set(schema, (hands = new Map()));
+  if (hands === undefined) level.hands.set(schema, (hands = new BoundedMap(FLOWS_MAX)));
   let hand = hands.get(distinguisher);
   if (hand === undefined) {
-    if (hands.size >= FLOWS_MAX) hands.clear();
     const hash = createHash('sha256').update(`${schema}\0${distinguisher}`).digest().readBigUInt64LE(0);
     hand = level.queuing === undefined ? onlyHand : dealHand(hash, level.queuing.queues, level.queuing.handSize);
     hands.set(distinguisher, hand);

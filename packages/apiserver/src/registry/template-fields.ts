@@ -1,4 +1,4 @@
-import { cloneJson, equalJson, formatTime, type ObjectMeta, type UnstructuredObject } from '@naru/api';
+import { BoundedMap, cloneJson, equalJson, formatTime, type ObjectMeta, type UnstructuredObject } from '@naru/api';
 import type { RequestContext } from '../request/request-context.ts';
 
 /** Templates that are remembered. The oldest makes room for a new one. */
@@ -17,7 +17,7 @@ interface Template {
  * two pods is several times cheaper than computing the fields of one.
  */
 export class TemplateFields {
-  readonly #templates = new Map<string, Template>();
+  readonly #templates = new BoundedMap<string, Template>(TEMPLATES_MAX);
 
   /** Sets the managedFields of a new object, by calling `track` unless an equal request has been tracked before. */
   async set(
@@ -37,9 +37,6 @@ export class TemplateFields {
     await track();
     const [entry] = object.metadata.managedFields ?? [];
     if (entry === undefined || JSON.stringify(unnamed).length > TEMPLATE_LENGTH_MAX) return;
-    this.#templates.delete(generateName);
-    const [oldest = ''] = this.#templates.keys();
-    if (this.#templates.size >= TEMPLATES_MAX) this.#templates.delete(oldest);
     this.#templates.set(generateName, { object: cloneJson(unnamed), entry: { ...entry } });
   }
 }

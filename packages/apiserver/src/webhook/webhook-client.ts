@@ -1,7 +1,7 @@
 /** Calls webhooks by URL or by Service. A Service's serving certificate must be valid for `NAME.NAMESPACE.svc`. */
 import { once } from 'node:events';
 import { posix } from 'node:path';
-import { parseJson, type Model } from '@naru/api';
+import { BoundedMap, type Model, parseJson } from '@naru/api';
 import { request, type Agent, type Dispatcher } from 'undici';
 import { timeoutSignal, type RestClientMetrics, type VirtualTime } from '@naru/component';
 import { lenientAgent } from '@naru/component/lenient-agent';
@@ -57,7 +57,7 @@ export class WebhookClient {
   readonly #now: () => number;
   readonly #virtualTime: VirtualTime | undefined;
   readonly #metrics: RestClientMetrics | undefined;
-  readonly #agents = new Map<string, Agent>();
+  readonly #agents = new BoundedMap<string, Agent>(AGENTS_MAX, (agent) => void agent.close());
   readonly #calls = new Set<AbortController>();
   #interruption: Error | undefined;
 
@@ -178,13 +178,6 @@ export class WebhookClient {
     const key = `${serverName} ${caBundle ?? ''}`;
     const known = this.#agents.get(key);
     if (known !== undefined) return known;
-    if (this.#agents.size >= AGENTS_MAX) {
-      const [oldest] = this.#agents.keys();
-      if (oldest !== undefined) {
-        void this.#agents.get(oldest)?.close();
-        this.#agents.delete(oldest);
-      }
-    }
     const ca = Buffer.from(caBundle ?? '', 'base64').toString();
     const agent = lenientAgent(verifyingConnector({ ca, serverName, now: this.#now }));
     this.#agents.set(key, agent);

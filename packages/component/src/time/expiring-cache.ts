@@ -1,3 +1,4 @@
+import { BoundedMap } from '@naru/api';
 import type { Clock } from './clock.ts';
 
 interface Entry<T> {
@@ -9,12 +10,11 @@ interface Entry<T> {
 /** A bounded TTL cache of asynchronous results. Concurrent requests for a key share one load. */
 export class ExpiringCache<T> {
   readonly #clock: Clock;
-  readonly #entriesMax: number;
-  readonly #entries = new Map<string, Entry<T>>();
+  readonly #entries: BoundedMap<string, Entry<T>>;
 
   constructor(clock: Clock, entriesMax: number) {
     this.#clock = clock;
-    this.#entriesMax = entriesMax;
+    this.#entries = new BoundedMap(entriesMax);
   }
 
   /** Returns the cached value, or loads it. `ttlMs` gives the lifetime of a loaded value. Failures are not cached. */
@@ -22,12 +22,6 @@ export class ExpiringCache<T> {
     const known = this.#entries.get(key);
     if (known !== undefined && this.#clock.monotonic() < known.expiresAtMs) return await known.value;
     const entry: Entry<T> = { value: ask(), expiresAtMs: Infinity };
-    this.#entries.delete(key);
-    // Evict in insertion order.
-    for (const oldest of this.#entries.keys()) {
-      if (this.#entries.size < this.#entriesMax) break;
-      this.#entries.delete(oldest);
-    }
     this.#entries.set(key, entry);
     try {
       const value = await entry.value;

@@ -1,3 +1,4 @@
+import { BoundedMap } from '@naru/api';
 import { identityKey, type Identity } from './plan/identity.ts';
 
 /** Cache capacity. When many owners are deleted at once, each must stay until its dependents leave the queue. */
@@ -8,26 +9,16 @@ const ABSENT_MAX = 10_000;
  * reference with a wrong name, kind or namespace is dangling even though an object with its UID exists.
  */
 export class AbsentOwners {
-  readonly #keys = new Set<string>();
+  readonly #keys = new BoundedMap<string, true>(ABSENT_MAX);
 
   add(identity: Identity): void {
-    this.#add(identityKey(identity));
+    this.#keys.set(identityKey(identity), true);
   }
 
   has(identity: Identity): boolean {
     const key = identityKey(identity);
     if (!this.#keys.has(key)) return false;
-    this.#add(key);
+    this.#keys.set(key, true);
     return true;
-  }
-
-  #add(key: string): void {
-    this.#keys.delete(key);
-    this.#keys.add(key);
-    if (this.#keys.size <= ABSENT_MAX) return;
-    for (const oldest of this.#keys) {
-      this.#keys.delete(oldest);
-      return;
-    }
   }
 }

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { TLSSocket } from 'node:tls';
 import { MessageChannel } from 'node:worker_threads';
+import { BoundedMap } from '@naru/api';
 import type { Clock, Work } from '@naru/component';
 
 /** How long a user's program gets to react to a watch event, or to send its next request. */
@@ -30,7 +31,7 @@ export class Activity implements Disposable {
   #lastUserEventMs = -Infinity;
   #lastUserRequestMs = -Infinity;
   #writes = 0;
-  readonly #recentWrites = new Map<string, number>();
+  readonly #recentWrites = new BoundedMap<string, number>(WRITES_COUNTED_MAX);
 
   constructor(real: Clock) {
     this.#real = real;
@@ -55,7 +56,6 @@ export class Activity implements Disposable {
     }
     if (request?.isWrite === true) {
       this.#writes++;
-      if (this.#recentWrites.size >= WRITES_COUNTED_MAX) this.#recentWrites.clear();
       this.#recentWrites.set(description, (this.#recentWrites.get(description) ?? 0) + 1);
     }
     this.#inFlight.add(work);

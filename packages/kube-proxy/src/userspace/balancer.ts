@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { BoundedMap } from '@naru/api';
 import type { Backend } from '../plan/endpoints.ts';
 
 /** Maximum number of session affinity entries; the least recently used one is evicted. */
@@ -17,7 +18,7 @@ export class Balancer {
   #backends: readonly Backend[] = [];
   #affinityMs: number | undefined;
   #next = 0;
-  readonly #affinities = new Map<string, Affinity>();
+  readonly #affinities = new BoundedMap<string, Affinity>(AFFINITIES_MAX);
 
   update(backends: readonly Backend[], affinityMs: number | undefined): void {
     // Resume the round-robin at the backend that was next, or at its successor if it was removed.
@@ -45,7 +46,7 @@ export class Balancer {
     const skips = (backend: Backend): boolean => tried.has(backend.key) || unusable(backend);
     const known = this.#affinities.get(clientAddress);
     if (known !== undefined && nowMs - known.usedMs < (this.#affinityMs ?? 0) && !skips(known.backend)) {
-      this.#remember(clientAddress, known.backend, nowMs);
+      this.#affinities.set(clientAddress, { backend: known.backend, usedMs: nowMs });
       return known.backend;
     }
     if (this.#affinityMs !== undefined) {
@@ -53,7 +54,7 @@ export class Balancer {
         clientAddress,
         this.#backends.filter((each) => !skips(each)),
       );
-      if (own !== undefined) this.#remember(clientAddress, own, nowMs);
+      if (own !== undefined) this.#affinities.set(clientAddress, { backend: own, usedMs: nowMs });
       return own;
     }
     for (let i = 0; i < this.#backends.length; i++) {
@@ -63,14 +64,6 @@ export class Balancer {
       return backend;
     }
     return undefined;
-  }
-
-  #remember(client: string, backend: Backend, usedMs: number): void {
-    this.#affinities.delete(client);
-    this.#affinities.set(client, { backend, usedMs });
-    if (this.#affinities.size <= AFFINITIES_MAX) return;
-    const [oldest] = this.#affinities.keys();
-    if (oldest !== undefined) this.#affinities.delete(oldest);
   }
 }
 

@@ -1,13 +1,14 @@
+import { BoundedMap } from '@naru/api';
 import type { NodeInfo } from '../framework/node-info.ts';
 import type { Topology } from '../framework/plugin.ts';
 
-/** Maximum number of cached topology keys, which pod specs control. The index is cleared when it is full. */
+/** Maximum number of cached topology keys, which pod specs control. */
 const KEYS_MAX = 32;
 
 /** Caches the domain of each node, per topology key. Valid until a node is added, removed or relabeled. */
 export class TopologyIndex {
   readonly #nodes: readonly NodeInfo[];
-  readonly #byKey = new Map<string, Topology>();
+  readonly #byKey = new BoundedMap<string, Topology>(KEYS_MAX);
 
   constructor(nodes: readonly NodeInfo[]) {
     this.#nodes = nodes;
@@ -25,7 +26,6 @@ export class TopologyIndex {
       return domains.get(domain);
     });
     const topology = { domainAt, domainCount: domains.size, coversAllNodes: !domainAt.includes(undefined) };
-    if (this.#byKey.size >= KEYS_MAX) this.#byKey.clear();
     this.#byKey.set(topologyKey, topology);
     return topology;
   }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '@naru/api';
 import type * as Cel from '@naru/cel';
 import type { PoolDevice } from './pool.ts';
 
@@ -12,7 +13,10 @@ export interface SelectorResult {
 /** Evaluates CEL device selectors, and remembers the verdicts of the recent ones until a device's pool changes. */
 export class DeviceSelectors {
   readonly #cel: typeof Cel;
-  readonly #compiled = new Map<string, { program: Cel.CelProgram; verdicts: WeakMap<PoolDevice, boolean | Error> }>();
+  readonly #compiled = new BoundedMap<
+    string,
+    { program: Cel.CelProgram; verdicts: WeakMap<PoolDevice, boolean | Error> }
+  >(SELECTORS_MAX);
 
   constructor(cel: typeof Cel) {
     this.#cel = cel;
@@ -23,7 +27,6 @@ export class DeviceSelectors {
     let compiled = this.#compiled.get(expression);
     if (compiled === undefined) {
       compiled = { program: this.#cel.compileDeviceSelector(expression), verdicts: new WeakMap() };
-      if (this.#compiled.size >= SELECTORS_MAX) this.#compiled.clear();
       this.#compiled.set(expression, compiled);
     }
     const { program, verdicts } = compiled;

@@ -1,4 +1,4 @@
-import type { Node, Stored, Taint } from '@naru/api';
+import { BoundedMap, type Node, type Stored, type Taint } from '@naru/api';
 import { HostPorts } from './host-ports.ts';
 import type { PodInfo } from './pod-info.ts';
 import { addResources, newResources, resourcesOf, type MutableResources, type Resources } from './resources.ts';
@@ -10,11 +10,10 @@ const SHARED_MAX = 256;
  * Interns values by their JSON. Nodes in a pool are alike, and sharing their data reduces CPU cache misses when scanning them.
  */
 function shared<T>(make: (json: string) => T): (json: string) => T {
-  const known = new Map<string, T>();
+  const known = new BoundedMap<string, T>(SHARED_MAX);
   return (json) => {
-    if (known.size >= SHARED_MAX) known.clear();
-    const value = known.get(json) ?? make(json);
-    known.set(json, value);
+    let value = known.get(json);
+    if (value === undefined) known.set(json, (value = make(json)));
     return value;
   };
 }

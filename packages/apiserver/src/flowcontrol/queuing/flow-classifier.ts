@@ -1,5 +1,5 @@
 /** Classifies a request into a FlowSchema and a flow. */
-import type { FlowSchema } from '@naru/api';
+import { BoundedMap, type FlowSchema } from '@naru/api';
 
 interface FlowUser {
   readonly name: string;
@@ -87,10 +87,10 @@ const USERS_MAX = 4096;
 /** Finds the FlowSchema of a request. The rules whose subjects match a user are cached per user. */
 export class FlowClassifier {
   readonly #schemas: readonly CompiledFlowSchema[];
-  readonly #users = new Map<
+  readonly #users = new BoundedMap<
     string,
     { readonly groups: readonly string[]; readonly candidates: readonly Candidate[] }
-  >();
+  >(USERS_MAX);
 
   constructor(schemas: readonly FlowSchema[]) {
     this.#schemas = compileFlowSchemas(schemas);
@@ -108,7 +108,6 @@ export class FlowClassifier {
     const candidates = this.#schemas.flatMap((schema) =>
       schema.rules.filter((rules) => matchesSubject(rules, user)).map((rules) => ({ schema, rules })),
     );
-    if (this.#users.size >= USERS_MAX) this.#users.clear();
     this.#users.set(user.name, { groups: user.groups, candidates });
     return candidates;
   }

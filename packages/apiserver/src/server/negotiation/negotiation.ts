@@ -1,5 +1,5 @@
 /** Content negotiation by the Accept header. */
-import { newStatusError } from '@naru/api';
+import { BoundedMap, newStatusError } from '@naru/api';
 import { protobufType } from './object-body.ts';
 
 /** A response format. `as` selects the object itself, or meta.k8s.io's Table or PartialObjectMetadata(List). */
@@ -24,7 +24,7 @@ const transforms: Readonly<Record<string, MediaType['as']>> = {
 
 /** Negotiates media types and caches the result per Accept header. */
 export class Negotiator {
-  readonly #cache = new Map<string, MediaType>();
+  readonly #cache = new BoundedMap<string, MediaType>(ACCEPT_CACHE_MAX);
 
   /** @throws StatusError NotAcceptable. */
   choose(accept: string | undefined): MediaType {
@@ -33,7 +33,6 @@ export class Negotiator {
     let chosen = this.#cache.get(accept);
     if (chosen === undefined) {
       chosen = parseAccept(accept);
-      if (this.#cache.size >= ACCEPT_CACHE_MAX) this.#cache.clear();
       this.#cache.set(accept, chosen);
     }
     return chosen;

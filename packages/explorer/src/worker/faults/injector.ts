@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
-import { newExpired, newInternalError, newStatusError, type Resource } from '@naru/api';
+import { BoundedMap, newExpired, newInternalError, newStatusError, type Resource } from '@naru/api';
 import type { Client } from '@naru/client';
 import { decodeBody, watchFormatOf, type RequestTarget, type WatchFormat } from '@naru/embedded';
 import type { Fault } from '@naru/testing-core';
@@ -104,7 +104,7 @@ export class Injector {
   /** By kind, the revision before which watches get 410, as after a compaction. */
   readonly #compacted = new Map<string, number>();
   /** By step and path, the body of the last successful write. */
-  readonly #lastBodies = new Map<string, Buffer>();
+  readonly #lastBodies = new BoundedMap<string, Buffer>(BODIES_MAX);
   readonly #admin: Administrator;
   readonly #store: Pick<Proxy, 'revision'>;
   readonly #onFault: (armed: ArmedFault) => void;
@@ -219,7 +219,6 @@ export class Injector {
     const key = `${call.step} ${exchange.target.path}`;
     const isRepeated = this.#lastBodies.get(key)?.equals(exchange.body) === true;
     call.effect = effect === 'update' && isRepeated ? undefined : effect;
-    if (this.#lastBodies.size >= BODIES_MAX) this.#lastBodies.clear();
     if (code < 300) this.#lastBodies.set(key, exchange.body);
     if (armed !== undefined && type !== 'stale-list' && type !== 'refuse') {
       const remarks = { restart: 'and the operator is stopped', pause: 'and the operator is paused' };

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
+import { BoundedMap } from '@naru/api';
 import { DelegatingAuthenticator, DelegatingAuthorizer, type Client } from '@naru/client';
 import type { CertificateAuthority, Clock, Logger } from '@naru/component';
 
@@ -33,8 +34,8 @@ export class ScrapeAccess {
   readonly #byCertificate: DelegatingAuthenticator;
   readonly #authenticator: DelegatingAuthenticator;
   readonly #authorizer: DelegatingAuthorizer;
-  /** When each credential, by its hash, last passed a review. The oldest comes first. */
-  readonly #grantedMs = new Map<string, number>();
+  /** When each credential, by its hash, last passed a review. */
+  readonly #grantedMs = new BoundedMap<string, number>(GRANTS_MAX);
 
   constructor(options: ScrapeAccessOptions) {
     this.#options = options;
@@ -73,8 +74,6 @@ export class ScrapeAccess {
     }
     this.#grantedMs.delete(key);
     if (decision === 'allowed') this.#grantedMs.set(key, this.#options.clock.monotonic());
-    const [oldest] = this.#grantedMs.keys();
-    if (oldest !== undefined && this.#grantedMs.size > GRANTS_MAX) this.#grantedMs.delete(oldest);
     return decision;
   }
 }
