@@ -182,9 +182,9 @@ async function lists(t: Test, api: ApiFixture): Promise<void> {
   const [row] = table.body['rows'] as { cells: unknown[]; object: Body }[];
   t.equal(row?.cells[0], 'l0');
   t.match(row?.object, { kind: 'PartialObjectMetadata', metadata: { name: 'l0' } });
-  const partial = await api.request('GET', configMaps, {
-    headers: { accept: 'application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io' },
-  });
+  const asMetadata = { headers: { accept: 'application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io' } };
+  t.equal((await api.request('GET', `${configMaps}?labelSelector=absent`, asMetadata)).body.items, null);
+  const partial = await api.request('GET', configMaps, asMetadata);
   t.equal(partial.body.kind, 'PartialObjectMetadataList');
   t.equal(partial.body.items?.length, 6);
   const yaml = await api.request('GET', `${configMaps}/l0`, { headers: { accept: 'application/yaml' } });

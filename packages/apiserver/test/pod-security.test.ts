@@ -349,5 +349,11 @@ await t.test('a stricter enforce level or another version warns of the existing 
   t.same(await warningsOf(relabel(baseline, baseline)), []);
   t.same(await warningsOf(relabel({ enforce: 'restricted' }, baseline)), []);
   t.same(await warningsOf(relabel({}, { 'enforce-version': 'v1.30' })), []);
-  t.same(await warningsOf(relabel({}, baseline), ['ns']), []);
+  t.same(await warningsOf(relabel({}, { ...baseline, audit: 'restricted' }), ['ns']), [
+    'namespace "ns" is exempt from Pod Security, and the policy (enforce=baseline:latest, audit=restricted:latest) will be ignored',
+  ]);
+  t.same(await warningsOf(relabel(baseline, baseline), ['ns']), []);
+  const creation = (labels: Record<string, string>) => ({ resource: namespaces, object: namespaceWith(labels) });
+  t.match(await warningsOf(creation({ warn: 'baseline' }), ['ns']), [/the policy \(warn=baseline:latest\) will/u]);
+  t.same(await warningsOf(creation({ enforce: 'privileged' }), ['ns']), []);
 });

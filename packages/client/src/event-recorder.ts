@@ -31,6 +31,8 @@ export interface EventRecorderOptions {
   readonly clock?: Clock;
 }
 
+/** Bounds the memory of the queue and the caches. It leaves room for a probe's 10 KiB of output. */
+const MESSAGE_LENGTH_MAX = 16 * 1024;
 /** Maximum number of queued events; further ones are dropped. */
 const QUEUE_LENGTH_MAX = 1000;
 /** The size of a batch after a burst. It leaves half of a client's default limit to other requests. */
@@ -145,7 +147,7 @@ export class EventRecorder implements AsyncDisposable {
       },
       type: note.type,
       reason: note.reason,
-      message: note.message.slice(0, 1024),
+      message: note.message.slice(0, MESSAGE_LENGTH_MAX),
       source: { component, ...(host === undefined ? {} : { host }) },
       reportingComponent: component,
       reportingInstance: host ?? '',

@@ -47,6 +47,17 @@ await t.test('EventRecorder', async (t) => {
     ]);
   });
 
+  await t.test("keeps a probe's whole output, and truncates a message at 16 KiB", async (t) => {
+    await using recording = recorder();
+    for (const length of [10_300, 20_000])
+      recording.event(pod, { type: 'Warning', reason: 'Unhealthy', message: 'x'.repeat(length) });
+    await recording.flushed();
+    t.same(
+      (await stored()).map(({ message }) => message?.length),
+      [10_300, 16_384],
+    );
+  });
+
   await t.test('keeps the events of two recorders about one object in the same millisecond', async (t) => {
     for (const reason of ['Scheduled', 'Started']) {
       await using recording = recorder();

@@ -24,6 +24,8 @@ const BINDINGS_MAX = 64;
 const SLOW_BINDINGS_MAX = 1000;
 /** After scheduling for this long, the scheduler yields to the event loop. */
 const TIME_SLICE_MS = 10;
+/** The limit of events.k8s.io, through which upstream's scheduler reports. */
+const NOTE_LENGTH_MAX = 1024;
 
 interface SchedulerOptions {
   readonly client: Client;
@@ -399,7 +401,9 @@ export class Scheduler implements AsyncDisposable {
     },
   ): void {
     const { recorder } = this.#options;
-    recorder.event(info.pod, { type: 'Warning', reason: 'FailedScheduling', message: outcome.message });
+    const { message } = outcome;
+    const note = message.length > NOTE_LENGTH_MAX ? `${message.slice(0, NOTE_LENGTH_MAX - 4)} ...` : message;
+    recorder.event(info.pod, { type: 'Warning', reason: 'FailedScheduling', message: note });
     this.#statuses.setUnscheduled(this.#latest(info) ?? info.pod, outcome);
   }
 

@@ -51,6 +51,17 @@ const boundNode = async (cluster: Cluster<Clock>, pod: string): Promise<string> 
 const firstFailure = async (cluster: Cluster<Clock>): Promise<string> =>
   await cluster.server.until(async () => (await cluster.messages('FailedScheduling'))[0] ?? false);
 
+await t.test("an event truncates an extender's long reason at 1,024 characters", async (t) => {
+  await using cluster = new Cluster(systemClock);
+  await cluster.createNode({ name: 'a' });
+  const { url } = await extender(t, {
+    filter: () => ({ Nodes: { metadata: {}, items: [] }, FailedNodes: { a: 'x'.repeat(2000) } }),
+  });
+  await cluster.scheduler(configOf([{ urlPrefix: url, filterVerb: 'filter' }]));
+  await cluster.createPod({ name: 'p' });
+  t.match(await firstFailure(cluster), /^0\/1 nodes are available: 1 x{993} \.\.\.$/u);
+});
+
 await t.test('an extender filters and scores nodes', async (t) => {
   await using cluster = new Cluster(systemClock);
   for (const name of ['a', 'b', 'c']) await cluster.createNode({ name });

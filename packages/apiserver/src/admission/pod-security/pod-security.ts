@@ -186,11 +186,31 @@ function checkNamespace(attributes: AdmissionAttributes, store: StoredObjects, c
   // Invalid labels are tolerated if the update does not change them.
   if (errors.length > 0 && !equalJson(errors, labelErrors(oldObject?.metadata.labels)))
     throw newInvalid({ group: resource.group, kind: resource.kind }, object?.metadata.name ?? '', errors);
-  if (oldObject === undefined || config.exemptions.namespaces.includes(object?.metadata.name ?? '')) return;
   const now = policiesOf(labels, config)('enforce');
-  const before = policiesOf(oldObject.metadata.labels, config)('enforce');
-  const isStricter = levels.indexOf(now.level) > levels.indexOf(before.level);
-  if (isStricter || now.version !== before.version) warnAboutExistingPods(attributes, store, now, config);
+  if (oldObject !== undefined) {
+    const before = policiesOf(oldObject.metadata.labels, config)('enforce');
+    const isStricter = levels.indexOf(now.level) > levels.indexOf(before.level);
+    if (now.level === 'privileged' || (!isStricter && now.version === before.version)) return;
+  }
+  if (config.exemptions.namespaces.includes(object?.metadata.name ?? ''))
+    warnAboutExemption(attributes, labels, config);
+  else if (oldObject !== undefined) warnAboutExistingPods(attributes, store, now, config);
+}
+
+/** Warns that the labels of an exempt namespace have no effect, unless they only repeat the defaults. */
+function warnAboutExemption(attributes: AdmissionAttributes, labels: Labels, config: PodSecurityConfig): void {
+  const policyOf = policiesOf(labels, config);
+  const textOf = ({ level, version }: Policy): string => (level === 'privileged' ? '' : `${level}:${version}`);
+  const modes = ['enforce', 'audit', 'warn'] as const;
+  const restricting = modes.filter((mode) => policyOf(mode).level !== 'privileged');
+  if (restricting.length === 0 || modes.every((mode) => textOf(policyOf(mode)) === textOf(config.defaults[mode])))
+    return;
+  const ignored = restricting
+    .filter((mode) => (labels[PREFIX + mode] ?? labels[`${PREFIX}${mode}-version`]) !== undefined)
+    .map((mode) => `${mode}=${textOf(policyOf(mode))}`);
+  attributes.warn(
+    `namespace "${attributes.object?.metadata.name}" is exempt from Pod Security, and the policy (${ignored.join(', ')}) will be ignored`,
+  );
 }
 
 function warnAboutExistingPods(

@@ -128,12 +128,14 @@ export function tableListBody(
 }
 
 export function metadataListBody(result: ListResult, apiVersion: string): ListBody {
+  // Upstream appends the items to a nil slice.
+  const isEmpty = result.objects.length === 0;
   return {
     head: Buffer.from(
-      `{"kind":"PartialObjectMetadataList","apiVersion":"${apiVersion}","metadata":${JSON.stringify(listMetadata(result))},"items":[`,
+      `{"kind":"PartialObjectMetadataList","apiVersion":"${apiVersion}","metadata":${JSON.stringify(listMetadata(result))},"items":${isEmpty ? 'null' : '['}`,
     ),
     items: joined(result.objects, (object) => partialMetadataChunks(object, apiVersion)),
-    tail: listTail,
+    tail: isEmpty ? Buffer.from('}') : listTail,
     length: undefined,
   };
 }
