@@ -102,6 +102,7 @@ await t.test('the package works under Wine', { skip }, async (t) => {
       const source = join(root, 'test', 'interop', 'go-operator');
       await buildGoOperator(join(cwd, 'bin', 'manager.exe'), { GOOS: 'windows' });
       await cp(join(source, 'recreate'), join(cwd, 'tests', 'recreate'), { recursive: true });
+      await cp(join(source, 'samples'), join(cwd, 'config', 'samples'), { recursive: true });
       const install = join(cwd, 'dist', 'install.yaml');
       await cp(join(source, 'install.yaml'), install);
       // Without this flag of its own, the operator prefers KUBECONFIG, as controller-runtime does.
@@ -111,7 +112,10 @@ await t.test('the package works under Wine', { skip }, async (t) => {
       await writeFile(asserts, (await readFile(asserts, 'utf8')).split('---\n').slice(0, -1).join('---\n'));
 
       const [correct, faulty = assert.fail()] = await stepsOf('docs/guides/explore.md');
-      t.match(await wine(correct.script.trim(), { cwd }), /^0 of \d{2,} trials failed\.$.*^PASS recreate /msu);
+      const shorter = correct.script.trim().replace('--budget 10m', '--budget trials=20');
+      t.match(await wine(shorter, { cwd }), /^0 of 20 trials failed\.$.*^PASS samples /msu);
+      const kuttl = shorter.replace('config/samples', 'tests/recreate');
+      t.match(await wine(kuttl, { cwd }), /^0 of 20 trials failed\.$.*^PASS recreate /msu);
       const found = await wine(faulty.script.trim(), { cwd, status: 1 });
       const [, replay = assert.fail(found)] = /^ +replay: (.*)$/mu.exec(found) ?? [];
       t.match(await wine(replay, { cwd, status: 1 }), /<- the damage$.*^1 of 1 trials failed\.$/msu);
