@@ -195,10 +195,10 @@ export function* bytesSteps(response: HttpResponse, bytes: Buffer): Steps<void> 
 /** Builds a list body as YAML, an item at a time. `bodyOf` gives any list as JSON. */
 export function yamlListBody(result: ListResult, bodyOf: (list: ListResult) => ListBody): ListBody {
   const { head, tail } = bodyOf({ ...result, objects: [] });
-  // The items are the last field, so this ends in `items: []` or `rows: []`.
+  // The items are the last field, so this ends in `items: []`, `items: null` or `rows: []`.
   const emptyList = encodeYaml(parseJson(Buffer.concat([head, tail]).toString()));
   return {
-    head: Buffer.from(result.objects.length === 0 ? emptyList : emptyList.replace(/ \[\]\n$/u, '\n')),
+    head: Buffer.from(result.objects.length === 0 ? emptyList : emptyList.replace(/ (?:\[\]|null)\n$/u, '\n')),
     items: result.objects.values().map((object) => {
       const item = Buffer.concat([...bodyOf({ ...result, objects: [object] }).items]);
       return Buffer.from(encodeYaml([parseJson(item.toString())]));
