@@ -60,8 +60,8 @@ for (const [nodes, runtime] of [['images', 'containerd'] as const, ['processes',
       for (const spec of processes.filter(({ node }) => node === undefined)) {
         const service = compose(nodes).processes.find(({ role }) => role === spec.role);
         const flags = service === undefined ? [] : flagsOf(service);
-        // The replicas of a service have the same flags, so they cannot have a port each.
-        const needed = flagsOf(spec).filter((each) => each !== '--metrics-bind-address');
+        // The replicas of a service have the same flags, so they cannot have a port or an identity each, and must compete for their Lease.
+        const needed = flagsOf(spec).filter((each) => !/^--(?:metrics-bind-address$|leader-elect-)/u.test(each));
         t.strictSame(
           needed.filter((each) => !flags.includes(each)),
           [],

@@ -194,7 +194,7 @@ await t.test('an operator that writes its own certificate is explored without fa
   });
   t.match(report, { ok: true, trials: 1 }, report.summary);
   // Only its webhook sees the scenario, and no fault applies to that.
-  const warning = 'no request or event of the operator concerned an object that the steps changed';
+  const warning = 'no request of the operator concerned an object that the steps changed';
   t.same([report.unconfirmed, report.ignored, report.warnings], [[], [], [warning]]);
   t.equal(certificates.size, 1);
   t.equal((await cluster.get('Secret/serving', { namespace }))['data'], undefined);
