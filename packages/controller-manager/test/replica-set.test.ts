@@ -152,6 +152,12 @@ await t.test('planStatus counts the replicas and sets ReplicaFailure', (t) => {
   });
   const again = planStatus(view(3, { minReadySeconds: 10, status: failed }), counted, undefined, now);
   t.same(again, status, 'the condition is removed when the failure ends');
+  const repeated = { ...failed, conditions: [1, 2].map(() => ({ type: 'ReplicaFailure', status: 'True' })) };
+  t.same(
+    planStatus(view(3, { minReadySeconds: 10, status: repeated }), counted, undefined, now),
+    status,
+    'one write removes all its repetitions',
+  );
   t.same(
     planStatus(view(0), { active: [], terminating: undefined }, undefined, now),
     { replicas: 0, observedGeneration: 1 },

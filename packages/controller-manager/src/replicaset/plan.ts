@@ -157,12 +157,13 @@ type Conditions = NonNullable<ReplicaSetStatus['conditions']>;
 
 function planConditions(old: Conditions, failure: ReplicaFailure | undefined, time: string): Conditions {
   const present = findCondition(old, 'ReplicaFailure');
-  if (failure === undefined) return present === undefined ? old : old.filter((each) => each !== present);
+  const others = old.filter(({ type }) => type !== 'ReplicaFailure');
+  if (failure === undefined) return present === undefined ? old : others;
   // An ongoing failure keeps its transition time and first message.
   if (present?.status === 'True' && present.reason === failure.reason) return old;
   const { reason, message } = failure;
   const condition = { type: 'ReplicaFailure', status: 'True', reason, message, lastTransitionTime: time };
-  return [...old.filter((each) => each !== present), condition];
+  return [...others, condition];
 }
 
 /** Delay until the next ready pod passes minReadySeconds. No watch event signals that. */
