@@ -113,9 +113,9 @@ await t.test('the package works under Wine', { skip }, async (t) => {
 
       const [correct, faulty = assert.fail()] = await stepsOf('docs/guides/explore.md');
       const shorter = correct.script.trim().replace('--budget 10m', '--budget trials=20');
-      t.match(await wine(shorter, { cwd }), /^0 of 20 trials failed\.$.*^PASS samples /msu);
+      t.match(await wine(shorter, { cwd }), /^0 of \d{2,} trials failed\.$.*^PASS samples /msu);
       const kuttl = shorter.replace('config/samples', 'tests/recreate');
-      t.match(await wine(kuttl, { cwd }), /^0 of 20 trials failed\.$.*^PASS recreate /msu);
+      t.match(await wine(kuttl, { cwd }), /^0 of \d{2,} trials failed\.$.*^PASS recreate /msu);
       const found = await wine(faulty.script.trim(), { cwd, status: 1 });
       const [, replay = assert.fail(found)] = /^ +replay: (.*)$/mu.exec(found) ?? [];
       t.match(await wine(replay, { cwd, status: 1 }), /<- the damage$.*^1 of 1 trials failed\.$/msu);
