@@ -1,5 +1,5 @@
-import { once } from 'node:events';
 /** Availability checks for APIServices (kube-aggregator/pkg/controllers/status). */
+import { once } from 'node:events';
 import { services, type APIService } from '@naru/api';
 import { timeoutSignal, type DynamicTls } from '@naru/component';
 import { request, type Agent } from 'undici';
