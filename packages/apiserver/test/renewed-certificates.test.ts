@@ -86,6 +86,15 @@ await t.test("requests to kubelets use the renewed client certificate, and upstr
   tls.use({ ca: authority.cert, ...(await issue('second')) });
   t.equal(await ask('/log'), 'second /containerLogs/ns/p/c?');
   t.match(await ask('/exec?tty=True', upgrade), /^second \/exec\/ns\/p\/c\?.*tty=1/u);
+
+  tls.use({ ca: (await TestAuthority.create('other')).cert, ...(await issue('third')) });
+  seen.length = 0;
+  const skip = 'insecureSkipTLSVerifyBackend';
+  t.equal(await ask(`/log?${skip}=true`), 'third /containerLogs/ns/p/c?', 'a log request can skip verification');
+  await ask('/log');
+  await ask(`/log?${skip}=false`);
+  await ask(`/exec?${skip}=true`, upgrade);
+  t.equal(seen.length, 1, 'other requests still refuse an untrusted kubelet');
 });
 
 await t.test('a webhook client presents the current certificate of its kubeconfig', async (t) => {

@@ -45,6 +45,8 @@ const streamParameters = { stdin: 'input', stdout: 'output', stderr: 'error', tt
 export class KubeletProxy implements AsyncDisposable {
   readonly #options: KubeletProxyOptions;
   readonly #agent: RenewedConnections<Agent>;
+  /** For log requests with `insecureSkipTLSVerifyBackend`. Other requests must never reuse its connections. */
+  readonly #insecureAgent: RenewedConnections<Agent>;
   readonly #tunnels: UpgradeTunnels;
   /** Handles the `proxy` subresources of pods, Services and nodes. */
   readonly resources: ResourceProxy;
@@ -53,6 +55,7 @@ export class KubeletProxy implements AsyncDisposable {
     this.#options = options;
     const { tls, connectTimeoutMs } = options;
     this.#agent = kubeletConnections(tls, connectTimeoutMs);
+    this.#insecureAgent = kubeletConnections(tls, connectTimeoutMs, { rejectUnauthorized: false });
     this.#tunnels = new UpgradeTunnels({ tls, connectTimeoutMs });
     this.resources = new ResourceProxy({ ...options, tunnels: this.#tunnels });
   }
@@ -73,7 +76,8 @@ export class KubeletProxy implements AsyncDisposable {
     const { name } = pod.metadata;
     const namespace = namespaceOf(pod);
     const path = `/containerLogs/${namespace}/${name}/${container}?${parameters.toString()}`;
-    const answer = await this.#request(node, path, response);
+    const agent = booleanParameter(query, 'insecureSkipTLSVerifyBackend') === true ? this.#insecureAgent : this.#agent;
+    const answer = await this.#request(agent.current, node, path, response);
     if (answer.statusCode !== 200) throw refusalOf(answer.statusCode, await answer.body.text());
     const raw = response.req;
     if (isWebSocketRequest(raw)) {
@@ -113,12 +117,17 @@ export class KubeletProxy implements AsyncDisposable {
     return originOf({ host: nodeAddressOf(node, this.#options.addressTypes), port: kubeletPortOf(node) });
   }
 
-  async #request(nodeName: string, path: string, response: HttpResponse): Promise<Dispatcher.ResponseData> {
+  async #request(
+    agent: Agent,
+    nodeName: string,
+    path: string,
+    response: HttpResponse,
+  ): Promise<Dispatcher.ResponseData> {
     const origin = this.#originOf(nodeName);
     const abort = new AbortController();
     response.once('close', () => abort.abort());
     try {
-      return await this.#agent.current.request({ origin, path, method: 'GET', signal: abort.signal });
+      return await agent.request({ origin, path, method: 'GET', signal: abort.signal });
     } catch (error) {
       throw newInternalError(`Get "${origin}${path}": ${(error as Error).message}`, { cause: error });
     }
@@ -126,7 +135,9 @@ export class KubeletProxy implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.closeStreams();
-    await Promise.all([this.#agent[Symbol.asyncDispose](), this.resources[Symbol.asyncDispose]()]);
+    await Promise.all(
+      [this.#agent, this.#insecureAgent, this.resources].map(async (each) => await each[Symbol.asyncDispose]()),
+    );
   }
 }
 

@@ -64,11 +64,15 @@ function linkFilters(
   return encoding === 'gzip' ? [createGunzip(), filter, createGzip()] : [];
 }
 
-/** Creates the connection pool for kubelets. */
-export function kubeletConnections(tls: DynamicTls, timeout: number): RenewedConnections<Agent> {
+/** Creates a connection pool for kubelets. */
+export function kubeletConnections(
+  tls: DynamicTls,
+  timeout: number,
+  overrides: { readonly rejectUnauthorized?: false } = {},
+): RenewedConnections<Agent> {
   return new RenewedConnections(
     tls,
-    (current) => new Agent({ connect: { ...backendTlsOptions(current), timeout }, ...noTimeouts }),
+    (current) => new Agent({ connect: { ...backendTlsOptions(current), ...overrides, timeout }, ...noTimeouts }),
   );
 }
 
