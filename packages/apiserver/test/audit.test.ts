@@ -135,3 +135,20 @@ await t.test('a write is logged with its outcome, although the client disconnect
   }
   t.same(new Set(outcomes), new Set(['Success']));
 });
+
+await t.test('a watch is logged when its response starts, and again when it ends', async (t) => {
+  const path = join(dir, 'watch.log');
+  await using store = await startVirtualStore();
+  const log = { path, maxAgeDays: 0, maxBackups: 0, maxSizeMegabytes: 0 };
+  await using api = await ApiFixture.start(store, { audit: { policy: parseAuditPolicy(policyText), log } });
+  const logged = async (): Promise<unknown[]> => {
+    await settle();
+    const lines = (await readFile(path, 'utf8')).split('\n').filter(Boolean);
+    return lines.map((line) => JSON.parse(line) as unknown);
+  };
+  const started = { stage: 'ResponseStarted', verb: 'watch', responseStatus: { code: 200 } };
+  const response = await api.stream('GET', '/api/v1/secrets?watch=true');
+  t.match(await logged(), [started]);
+  response.destroy();
+  t.match(await logged(), [started, { stage: 'ResponseComplete', verb: 'watch' }]);
+});
