@@ -60,11 +60,10 @@ class Slices {
     const plan = planEndpointSlices({
       service: options.service ?? service(),
       pods,
-      nodeOf: (name) => ({
-        apiVersion: 'v1',
-        kind: 'Node',
-        metadata: { name, labels: { 'topology.kubernetes.io/zone': 'z1' } },
-      }),
+      nodeOf: (name) =>
+        name === 'n1'
+          ? { apiVersion: 'v1', kind: 'Node', metadata: { name, labels: { 'topology.kubernetes.io/zone': 'z1' } } }
+          : undefined,
       nodes: () => [],
       slices: this.slices,
       maxEndpointsPerSlice: options.max ?? 100,
@@ -241,6 +240,17 @@ await t.test("an endpoint has its pod's reference, node and conditions", (t) => 
     { conditions: { ready: true, serving: false } },
     { conditions: { ready: true, terminating: true } },
   ]);
+  t.end();
+});
+
+await t.test('a pod whose Node does not exist is left out, unless the Service publishes unready addresses', (t) => {
+  const orphan = pod('2');
+  const pods = [pod('1'), { ...orphan, spec: { containers: [], ...orphan.spec, nodeName: 'deleted' } }];
+  const slices = new Slices();
+  slices.sync(pods);
+  t.same(slices.addresses, [['10.1.0.1']]);
+  slices.sync(pods, { service: service({ publishNotReadyAddresses: true }) });
+  t.same(slices.addresses, [['10.1.0.1', '10.1.0.2']]);
   t.end();
 });
 

@@ -273,16 +273,22 @@ export function portsKey(ports: readonly EndpointPort[]): string {
     .join();
 }
 
-/** The pod's endpoint, or undefined if the pod is terminal or has no IP of this family. */
+/**
+ * The pod's endpoint, or undefined if the pod is terminal or has no IP of this family. A pod whose Node does not exist has one only
+ * with `publishNotReadyAddresses`.
+ */
 function endpointOf({ service, nodeOf }: ObservedService, pod: Stored<Pod>, type: AddressType): Endpoint | undefined {
   const address = findOfFamily(podIPsOf(pod), type);
   if (address === undefined || isPodTerminal(pod)) return undefined;
   const { name, namespace, uid, deletionTimestamp } = pod.metadata;
   const serving = isPodReady(pod);
   const terminating = deletionTimestamp !== undefined;
-  const ready = service.spec?.publishNotReadyAddresses === true || (serving && !terminating);
+  const publishesAll = service.spec?.publishNotReadyAddresses === true;
+  const ready = publishesAll || (serving && !terminating);
   const nodeName = pod.spec?.nodeName;
-  const zone = nodeName === undefined ? undefined : nodeOf(nodeName)?.metadata.labels?.[wellKnownLabels.zone];
+  const node = nodeOf(nodeName ?? '');
+  if (node === undefined && !publishesAll) return undefined;
+  const zone = node?.metadata.labels?.[wellKnownLabels.zone];
   const hostname = pod.spec?.subdomain === service.metadata.name ? pod.spec?.hostname : undefined;
   const hints = ready && !isTopologyAware(service) ? hintsOf(service, { nodeName, zone }) : undefined;
   return {
