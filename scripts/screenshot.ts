@@ -1,5 +1,6 @@
 // `npm run screenshot`: starts a cluster, deploys the example, kills the store's leader, and saves the README's picture.
-// Compress it with `pngquant` afterwards, which keeps the package within its size limit.
+// The language switch needs a Korean font, such as Debian's fonts-nanum.
+// Compress the picture with `pngquant` afterwards, which keeps the package within its size limit.
 import { join } from 'node:path';
 import { ProcessCluster } from '@naru/testkit';
 import { dashboardUrlIn, launchBrowser, openPage } from '../test/e2e/browser.ts';
