@@ -437,7 +437,6 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule(read, 'core', 'nodes pods services'),
     rule('update', 'core', 'services/finalizers'),
     rule('create delete get list update watch', 'discovery.k8s.io', 'endpointslices'),
-    rule('create', 'discovery.k8s.io', 'endpointslices/restricted'),
     eventsRule,
   ],
   'endpointslicemirroring-controller': [
@@ -445,7 +444,6 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('update', 'core', 'services/finalizers'),
     rule('update', 'core', 'endpoints/finalizers'),
     rule('create delete get list update watch', 'discovery.k8s.io', 'endpointslices'),
-    rule('create', 'discovery.k8s.io', 'endpointslices/restricted'),
     eventsRule,
   ],
   'ephemeral-volume-controller': [
