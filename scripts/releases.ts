@@ -17,6 +17,8 @@ export const releases = [
   { version: '0.3.0', commit: '0508880b003a2192b10538ed2ef7c3c4d197e6f6', dataFormat: 5 },
   // Adds chosen address ranges.
   { version: '0.4.0', commit: '718079e06912a65422ede973e027541fdbacaf6f', dataFormat: 6 },
+  // Adds backups with volumes, host nodes, chosen volume directories and registry credentials.
+  { version: '0.5.0', commit: '8476c674b147e07f5048a4094c1dcca0bf7df300', dataFormat: 7 },
 ] as const;
 
 export type Release = (typeof releases)[number];
