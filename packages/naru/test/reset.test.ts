@@ -3,9 +3,11 @@ import { existsSync, globSync } from 'node:fs';
 import { chmod, cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
+import { runProgram } from '@naru/testkit';
 import { builtInImages } from '../src/host/images/built-in-images.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { certificateSubjects } from '../src/pki/pki-options.ts';
+import { files } from '../src/spec/data-dir-layout.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';
 import { claimDataDir } from '../src/state/data-dir.ts';
@@ -14,7 +16,10 @@ import { runCommand } from './run-command.ts';
 
 /** @returns what it printed, with `D` for the data directory */
 async function run(command: string, dataDir: string, cwd = '/'): Promise<readonly string[]> {
-  const output = await runCommand([command, `--data-dir=${dataDir}`], { cwd, signal: AbortSignal.abort() });
+  const output = await runCommand([...command.split(' '), `--data-dir=${dataDir}`], {
+    cwd,
+    signal: AbortSignal.abort(),
+  });
   return output.split('\n').map((line) => line.replace(dataDir, 'D').trim());
 }
 
@@ -57,7 +62,6 @@ async function writeCluster(dataDir: string): Promise<void> {
     'kv-2/member.replaced-20260101T000000000Z/wal/0.wal',
     'kv-1.before-restore/member/wal/0.wal',
     'node-1/pods/uid/volumes/cache/file',
-    'node-7/local-volumes/pvc-1/file',
     'containerd-1/root/content',
     'containerd-1/config.toml',
   );
@@ -77,6 +81,64 @@ await t.test('the directory of an earlier release is deleted completely, read-on
   t.strictSame(await run('reset', dataDir), ['deleted D']);
   t.notOk(existsSync(dataDir));
   t.strictSame(await run('reset', dataDir), ['nothing to delete: no cluster found in D']);
+});
+
+await t.test('volumes are kept and listed, until a reset with --volumes', async (t) => {
+  const dataDir = join(t.testdir(), 'data');
+  const volumes = ['node-1/host-paths/data/file', 'node-1/local-volumes/pvc-1/file', 'node-7/local-volumes/pvc-2/file'];
+  const listing = [
+    'deleted the cluster in D',
+    'kept these volumes, which a restored or rejoined cluster uses again:',
+    'D/node-1/host-paths',
+    'D/node-1/local-volumes/pvc-1',
+    'D/node-7/local-volumes/pvc-2',
+    /^To delete them: .* reset --volumes --data-dir D$/u,
+  ];
+  await claimAndWriteCluster(dataDir);
+  await write(dataDir, ...volumes);
+  await mkdir(join(dataDir, 'node-2/host-paths/var/lib/unused'), { recursive: true });
+  t.match(await run('reset', dataDir), listing);
+  t.strictSame(filesIn(dataDir), volumes);
+  t.match(await run('reset', dataDir), listing, 'a second reset lists them again');
+
+  await claimAndWriteCluster(dataDir);
+  t.match(await run('reset', dataDir), listing, "the next cluster does not take them for the user's files");
+  t.strictSame(await run('reset --volumes', dataDir), ['deleted D']);
+
+  await claimAndWriteCluster(dataDir);
+  await write(dataDir, ...volumes, 'node-1/local-volumes/pvc-1.old/file');
+  await run('reset --volumes', dataDir);
+  t.strictSame(filesIn(dataDir), ['node-1/local-volumes/pvc-1.old/file'], "a copy of a volume is the user's");
+});
+
+await t.test("Git ignores naru's files, also those that a reset keeps, and none of the user's", async (t) => {
+  const project = t.testdir();
+  const dataDir = join(project, '.naru');
+  const env = { PATH: process.env['PATH'], GIT_CONFIG_GLOBAL: '/dev/null' };
+  const git = async (...args: readonly string[]): Promise<string> =>
+    (await runProgram('git', args, { cwd: project, env })).stdout;
+  const untracked = async (): Promise<string> => await git('ls-files', '--others', '--exclude-standard');
+  await git('init', '--quiet');
+  await write(dataDir, 'policy.yaml');
+  await claimAndWriteCluster(dataDir);
+  await write(dataDir, 'backups/naru-20270101T000000Z-host-00000000.tar', 'node-1/local-volumes/pvc-1/file');
+  await write(
+    dataDir,
+    files.machines,
+    files.agreement,
+    files.nodeRemovals,
+    files.storeServers,
+    'restored-files/1/keys.yaml',
+  );
+  t.equal(await untracked(), '.naru/policy.yaml\n');
+  await run('reset', dataDir);
+  t.equal(await untracked(), '.naru/policy.yaml\n');
+
+  const shared = join(project, 'shared');
+  await write(shared, '.gitignore');
+  await claimAndWriteCluster(shared);
+  await run('reset', shared);
+  t.equal(await readFile(join(shared, '.gitignore'), 'utf8'), '.gitignore', "the user's own file stays as it is");
 });
 
 await t.test("the user's files stay, and are listed", async (t) => {
@@ -170,7 +232,7 @@ await t.test(
   },
 );
 
-await t.test("a joined node's files are deleted, and the user's stay", async (t) => {
+await t.test("a joined node's files are deleted, and its volumes and the user's files stay", async (t) => {
   const dataDir = t.testdir();
   const network = {
     podCidr: '10.244.0.0/16',
@@ -180,7 +242,7 @@ await t.test("a joined node's files are deleted, and the user's stay", async (t)
   };
   const nodeName = `reset-test-${process.pid}`;
   await saveJoinOptions({ dataDir, server: 'https://127.0.0.1:1', nodeName, nodeIp: '127.0.0.1', labels: [], network });
-  const own = ['admin.kubeconfig', 'node/package.json', 'pki/ca.key'];
+  const own = ['admin.kubeconfig', 'node/local-volumes/pvc-1/file', 'node/package.json', 'pki/ca.key'];
   await write(dataDir, ...own, 'pki/ca.crt', 'kubelet.kubeconfig', 'bootstrap.kubeconfig', 'kube-proxy.kubeconfig');
   await write(dataDir, 'node/pki/kubelet.crt', 'containerd/root/content', 'logs/kubelet.log');
   await run('reset', dataDir);

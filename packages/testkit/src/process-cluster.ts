@@ -98,7 +98,7 @@ export class ProcessCluster implements AsyncDisposable {
     this.dataDir = dataDir;
     this.portBase = ports.portBase;
     this.kubeconfig = join(dataDir, 'admin.kubeconfig');
-    this.#guardian = runAtEnd(this.command('reset'));
+    this.#guardian = runAtEnd(this.command('reset', '--volumes'));
   }
 
   /** Reserves the ports and the data directory, for a test that starts the cluster itself. */
@@ -163,7 +163,7 @@ export class ProcessCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#guardian.kill('SIGKILL');
-    await this.naru('reset').catch(() => undefined);
+    await this.naru('reset', '--volumes').catch(() => undefined);
     await rm(this.dataDir, { recursive: true, force: true });
     this.#ports[Symbol.dispose]?.();
   }

@@ -43,6 +43,10 @@ export interface JoinRequest extends StartRequest {
   readonly hostRuntime: HostRuntimeRequest;
 }
 
+export interface ResetRequest {
+  readonly deletesVolumes: boolean;
+}
+
 export interface BackupRequest extends Pick<SnapshotOptions, 'file' | 'forEtcd'> {
   readonly isFull: boolean;
   readonly hasVolumes?: boolean;
@@ -85,7 +89,7 @@ export interface Backend {
   join(request: JoinRequest): Outcome;
   down(graceMs: number | undefined): Outcome;
   upgrade(request: { readonly force: boolean; readonly timeoutMs: number }): Outcome;
-  reset(): Outcome;
+  reset(request: ResetRequest): Outcome;
   unit(action: 'install' | 'uninstall' | 'print', timeoutMs: number): Outcome;
   /** With `fails`, the exit status is 1 if the cluster has a fault. */
   status(options: { readonly fails: boolean }): Outcome;

@@ -160,16 +160,26 @@ Run it on one machine at a time: on the control-plane machines first, then on th
     await (await backend()).upgrade({ force: values.force, timeoutMs: values.timeout }),
 });
 
+const resetFlags = {
+  volumes: {
+    type: 'boolean',
+    default: false,
+    description:
+      'Also delete the volumes in the data directory, including those that an earlier reset has kept. Volumes in --local-volume-dir always stay.',
+  },
+  ...dataDirFlag,
+} as const satisfies FlagTable;
+
 export const resetCommand = command({
-  summary: 'Stop a cluster or a joined node, and delete its data',
-  details: `Deletes the store's data, certificates, logs, images, local volumes and systemd unit without confirmation,
+  summary: 'Stop a cluster or a joined node, and delete everything but its volumes and backups',
+  details: `Deletes the store's data, certificates, logs, images and systemd unit without confirmation,
 and removes the entries that \`naru kubeconfig merge\` added to your kubeconfig.
+Volumes are kept and listed; a later \`naru restore\` or \`naru join\` finds them again.
 Scheduled backups and files that naru did not create are kept, and so are objects in an external etcd
-and the images in a runtime of the host. A running control-plane machine first leaves the control plane.
-With --runtime docker, the backups are deleted with the cluster's volume.`,
+and the images in a runtime of the host. A running control-plane machine first leaves the control plane.`,
   usage: 'naru reset [flags]',
-  flags: dataDirFlag,
-  run: async ({ backend }) => await (await backend()).reset(),
+  flags: resetFlags,
+  run: async ({ values, backend }) => await (await backend()).reset({ deletesVolumes: values.volumes }),
 });
 
 const installFlags = {

@@ -1,6 +1,6 @@
 /**
  * The names of everything that naru, in any release, creates in a data directory. `naru reset` deletes these and nothing else, so a new
- * file needs an entry here. Pure.
+ * file needs an entry here, and a top-level one also in `GITIGNORE`. Pure.
  */
 
 /**
@@ -8,18 +8,31 @@
  * - `file`: also matches the temporary file of an atomic write.
  * - `tree`: a directory with all its content. A mount in it is the user's.
  * - `tree-with-mounts`: the same, but the mounts below it are naru's or its pods'.
+ * - `volume`: a tree with the user's data, which is deleted only on request.
+ * - `volume-if-used`: the same, unless it holds only directories.
  * - a nested layout: a directory that may also hold the user's files.
  */
 export interface Layout {
   readonly [pattern: string]: Entry;
 }
-export type Entry = 'file' | 'tree' | 'tree-with-mounts' | Layout;
+export type Entry = 'file' | 'tree' | 'tree-with-mounts' | 'volume' | 'volume-if-used' | Layout;
+
+/** The directory name of a provisioned volume. Any other name beside it, such as that of a copy, is the user's. */
+export const VOLUME_NAME = 'pvc-[\\w-]+';
+
+const volumes: Layout = {
+  'local-volumes': { [VOLUME_NAME]: 'volume', [`\\.restoring-${VOLUME_NAME}`]: 'tree' },
+  'host-paths': 'volume-if-used',
+};
+
+/** The files that a reset leaves for a later one with --volumes. */
+export const keptVolumes: Layout = { 'node(-\\d+)?': volumes };
 
 const kubeletRoot: Layout = {
   'eviction\\.reserve': 'file',
   'pods|plugins|runtime': 'tree-with-mounts',
-  'container-logs|device-plugins|dra|host-paths|image-pulls|local-volumes|network|pki|plugins_registry|pod-logs':
-    'tree',
+  'container-logs|device-plugins|dra|image-pulls|network|pki|plugins_registry|pod-logs': 'tree',
+  ...volumes,
 };
 
 const containerd: Layout = {
@@ -68,6 +81,38 @@ export const layouts = {
 } as const satisfies Record<string, Layout>;
 
 export type DataDirKind = keyof typeof layouts;
+
+/** Hides naru's files from Git. It names them, because the directory may also hold files that the user wants to commit. */
+export const GITIGNORE = `# Written by naru. These files hold a cluster's keys and data.
+/.gitignore
+/*.kubeconfig*
+/admin.pem*
+/agreement.json*
+/api-servers*
+/backups*
+/cluster.json*
+/containerd/
+/containerd-[0-9]*
+/docker.json*
+/images.tar
+/kubeconfig-merges.json*
+/kv-[0-9]*
+/logs/
+/machines.json*
+/monitoring.pem*
+/naru.reserve
+/node/
+/node-[0-9]*
+/node-removals.json*
+/node.json*
+/ownership.json*
+/pki/
+/processes.json*
+/restored-files/
+/rootlesskit-state/
+/store/
+/store-servers*
+`;
 
 /** Looks up a file name in a layout; undefined if naru creates no such entry. */
 export function entryOf(layout: Layout, name: string): Entry | undefined {

@@ -3,11 +3,21 @@
  * deletes.
  */
 import { existsSync, type Dirent } from 'node:fs';
-import { chmod, mkdir, open, readdir, realpath, rm, rmdir, stat } from 'node:fs/promises';
+import { chmod, mkdir, open, readdir, readFile, realpath, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { isMountPoint, mountsAt, removeTree, unmountBelow } from '@naru/node';
-import { entryOf, files, layouts, optionsFiles, type DataDirKind, type Layout } from '../spec/data-dir-layout.ts';
+import {
+  entryOf,
+  files,
+  GITIGNORE,
+  keptVolumes,
+  layouts,
+  optionsFiles,
+  type DataDirKind,
+  type Entry,
+  type Layout,
+} from '../spec/data-dir-layout.ts';
 import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
 import { ownershipFileSchema } from './options-file-schema.ts';
 import { readOptionsFile } from './options-file.ts';
@@ -60,10 +70,33 @@ export async function claimDataDir(dataDir: string, kind: DataDirKind): Promise<
         'move those files, or choose another directory',
     );
   const file = join(dataDir, OWNERSHIP_FILE);
-  const ownership: Ownership = { kind, preexisting: found.map(({ path }) => path) };
+  const ownership: Ownership = { kind, preexisting: found.filter(({ isKept }) => !isKept).map(({ path }) => path) };
   return async () => {
     if (!isClaimed || !existsSync(file)) await writeDurably(file, `${JSON.stringify(ownership, undefined, 2)}\n`);
+    await hideFromGit(dataDir);
   };
+}
+
+const gitignoreIn = (dataDir: string): string => join(dataDir, '.gitignore');
+
+/** The default data directory is in the working directory, which is often a project's. A .gitignore of the user's stays as it is. */
+export async function hideFromGit(dataDir: string): Promise<void> {
+  if (existsSync(gitignoreIn(dataDir))) return;
+  await writeDurably(gitignoreIn(dataDir), GITIGNORE).catch((error: NodeJS.ErrnoException) => {
+    // A supervisor must be able to take over on a full disk. The next start writes the file.
+    if (error.code !== 'ENOSPC') throw error;
+  });
+}
+
+/** Whether the directory's .gitignore is the one that naru has written. */
+async function isHiddenFromGit(dataDir: string): Promise<boolean> {
+  const text = await readFile(gitignoreIn(dataDir), 'utf8').catch(() => '');
+  return text.startsWith(GITIGNORE.slice(0, GITIGNORE.indexOf('\n')));
+}
+
+/** Deletes naru's .gitignore, once the directory has no backups or volumes left to hide. */
+export async function removeGitignore(dataDir: string): Promise<void> {
+  if (await isHiddenFromGit(dataDir)) await rm(gitignoreIn(dataDir));
 }
 
 /** Deletes naru's files from a directory without a cluster, except the keys that the user may have supplied for the next one. */
@@ -71,7 +104,8 @@ export async function removeUnclaimed(dataDir: string): Promise<void> {
   if (!existsSync(dataDir) || (await readOwnership(dataDir)) !== undefined) return;
   const found = await findEntries(dataDir, '', layouts.cluster);
   const preexisting = found.map(({ path }) => path).filter((path) => isKeyToUse(dataDir, path));
-  for (const kind of ['cluster', 'joined-node'] as const) await emptyDataDir(dataDir, { kind, preexisting });
+  for (const kind of ['cluster', 'joined-node'] as const)
+    await emptyDataDir(dataDir, { kind, preexisting }, { deletesVolumes: false });
 }
 
 /** A kubelet would let its group read its directory, which has the pods' Secrets. The data directory may not prevent that. */
@@ -98,6 +132,15 @@ interface FoundEntry {
   readonly path: string;
   /** True if the entry is a directory and naru needs a directory at that path. */
   readonly isUsable: boolean;
+  /** True for a volume that a reset has kept, and for the directories above it. */
+  readonly isKept: boolean;
+}
+
+const isVolume = (entry: Entry | undefined): boolean => entry === 'volume' || entry === 'volume-if-used';
+
+/** Whether a reset has left volumes in the directory. */
+export async function hasKeptVolumes(dataDir: string): Promise<boolean> {
+  return (await findEntries(dataDir, '', keptVolumes)).some(({ isKept }) => isKept);
 }
 
 /** Lists the existing entries that match the layout. Follows symbolic links, as a write would. */
@@ -108,33 +151,62 @@ async function findEntries(dataDir: string, directory: string, layout: Layout): 
     if (entry === undefined) continue;
     const path = join(directory, name);
     const isDirectory = (await stat(join(dataDir, path)).catch(() => undefined))?.isDirectory() === true;
-    found.push({ path, isUsable: isDirectory && entry !== 'file' });
-    if (typeof entry === 'object') found.push(...(await findEntries(dataDir, path, entry)));
+    const below = typeof entry === 'object' ? await findEntries(dataDir, path, entry) : [];
+    const isKept = isVolume(entry) || below.some((each) => each.isKept);
+    found.push({ path, isUsable: isDirectory && entry !== 'file', isKept }, ...below);
   }
   return found;
+}
+
+/** What is left in a data directory, as relative paths. */
+export interface Remains {
+  readonly volumes: readonly string[];
+  /** Each with the reason, unless that is obvious. */
+  readonly others: readonly string[];
+}
+
+/** A directory that cannot be read counts as having files. */
+async function hasFiles(dir: string): Promise<boolean> {
+  const entries = await readdir(dir, { withFileTypes: true }).catch(() => undefined);
+  if (entries?.every((each) => each.isDirectory()) !== true) return true;
+  for (const { name } of entries) if (await hasFiles(join(dir, name))) return true;
+  return false;
 }
 
 /**
  * Deletes the files that naru created in a data directory. It is safe to retry, because the files that mark the directory as
  * naru's are deleted last.
- * @returns the relative paths that remain, each with the reason unless that is obvious
+ * @param ownership undefined if the directory holds only the volumes of a deleted cluster
  */
-export async function emptyDataDir(dataDir: string, { kind, preexisting }: Ownership): Promise<readonly string[]> {
+export async function emptyDataDir(
+  dataDir: string,
+  ownership: Ownership | undefined,
+  { deletesVolumes }: { readonly deletesVolumes: boolean },
+): Promise<Remains> {
   const root = await realpath(dataDir);
-  const last: readonly string[] = [optionsFiles[kind], OWNERSHIP_FILE];
-  const left: string[] = [];
+  const { kind, preexisting = [] } = ownership ?? {};
+  const last: readonly string[] = kind === undefined ? [] : [optionsFiles[kind], OWNERSHIP_FILE];
+  const skipped = (await isHiddenFromGit(root)) ? [...last, '.gitignore'] : last;
+  const [volumes, left]: [string[], string[]] = [[], []];
 
+  const isKept = async (entry: Entry | undefined, path: string): Promise<boolean> =>
+    !deletesVolumes && (entry === 'volume' || (entry === 'volume-if-used' && (await hasFiles(path))));
   const remove = async (directory: string, layout: Layout | 'everything'): Promise<void> => {
     for (const found of await readdir(join(root, directory), { withFileTypes: true })) {
       const path = join(directory, found.name);
-      if (last.includes(path)) continue;
+      if (skipped.includes(path)) continue;
       const absolute = join(root, path);
-      const entry = layout === 'everything' ? 'tree' : entryOf(layout, found.name);
+      // A machine that has changed its role may have volumes under the other role's name.
+      const entry =
+        layout === 'everything'
+          ? 'tree'
+          : (entryOf(layout, found.name) ?? (directory === '' ? entryOf(keptVolumes, found.name) : undefined));
       if (typeof entry === 'object' && found.isDirectory()) await removeFrom(path, entry);
       else if (isMountPoint(absolute)) left.push(`${label(path, found)} (mount point)`);
       else if (layout === 'everything') await removeAroundMounts(path);
       else if (preexisting.includes(path)) left.push(label(path, found));
       else if (entry === 'file' && (found.isFile() || found.isSocket())) await rm(absolute, { force: true });
+      else if (found.isDirectory() && (await isKept(entry, absolute))) volumes.push(path);
       else if (entry !== undefined && entry !== 'file' && found.isDirectory()) {
         if (entry === 'tree-with-mounts') unmountBelow(absolute);
         await removeAroundMounts(path);
@@ -144,11 +216,11 @@ export async function emptyDataDir(dataDir: string, { kind, preexisting }: Owner
   };
   /** Deletes naru's entries in a directory, then the directory itself if it is empty and naru created it. */
   const removeFrom = async (path: string, layout: Layout): Promise<void> => {
-    const before = left.length;
+    const before = left.length + volumes.length;
     const names = await readdir(join(root, path));
     if (names.length === 0 || names.some((name) => entryOf(layout, name) !== undefined)) await remove(path, layout);
     else left.push(`${path}/`);
-    if (left.length > before) return;
+    if (left.length + volumes.length > before) return;
     if (isMountPoint(join(root, path))) left.push(`${path}/ (mount point)`);
     else if (preexisting.includes(path)) left.push(`${path}/`);
     else await rmdir(join(root, path));
@@ -156,9 +228,9 @@ export async function emptyDataDir(dataDir: string, { kind, preexisting }: Owner
   const removeAroundMounts = async (path: string): Promise<void> =>
     await (mountsAt(join(root, path)).length === 0 ? removeTree(join(root, path)) : remove(path, 'everything'));
 
-  await remove('', layouts[kind]);
+  await remove('', kind === undefined ? keptVolumes : layouts[kind]);
   for (const name of last) await rm(join(root, name), { force: true });
-  return left.toSorted();
+  return { volumes: volumes.toSorted(), others: left.toSorted() };
 }
 
 const label = (path: string, found: Dirent): string =>

@@ -1,11 +1,12 @@
 /** The directories in which this machine's kubelets keep the volumes of the default StorageClass. */
-import { existsSync, globSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { existsSync, globSync, statSync } from 'node:fs';
+import { mkdir, rename, rmdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { localVolumeDirectories } from '@naru/api';
 import { invalidArgument, messageOf } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { shellWord } from '../base/shell.ts';
+import { entryOf, VOLUME_NAME } from '../spec/data-dir-layout.ts';
 import type { NodeOptions } from '../spec/options.ts';
 
 type Options = Pick<NodeOptions, 'localVolumeDir'>;
@@ -15,8 +16,27 @@ export const diskVolumesOf = ({ localVolumeDir }: Options): string | undefined =
   localVolumeDir && join(localVolumeDir, localVolumeDirectories.onDisk);
 
 /** The names of the volumes in a directory, which need not exist. */
-export const volumesIn = (dir: string | undefined): readonly string[] =>
-  dir === undefined ? [] : globSync('pvc-*', { cwd: dir }).toSorted();
+export function volumesIn(dir: string | undefined): readonly string[] {
+  if (dir === undefined) return [];
+  const isVolume = (name: string): boolean =>
+    entryOf({ [VOLUME_NAME]: 'volume' }, name) !== undefined &&
+    statSync(join(dir, name), { throwIfNoEntry: false })?.isDirectory() === true;
+  return globSync('*', { cwd: dir }).filter(isVolume).toSorted();
+}
+
+/**
+ * A worker's kubelet has the directory `node`, and a control-plane machine's `node-1`. This moves the volumes that a machine has kept
+ * from its other role into the directory of its current one.
+ */
+export async function adoptVolumes(dataDir: string, root: 'node' | 'node-1'): Promise<void> {
+  const volumesOf = (name: string): string => join(dataDir, name, localVolumeDirectories.inRootDir);
+  const [from, to] = [volumesOf(root === 'node' ? 'node-1' : 'node'), volumesOf(root)];
+  const names = volumesIn(from).filter((name) => !existsSync(join(to, name)));
+  if (names.length === 0) return;
+  await mkdir(to, { recursive: true, mode: 0o700 });
+  for (const name of names) await rename(join(from, name), join(to, name));
+  for (const dir of [from, dirname(from)]) await rmdir(dir).catch(() => undefined);
+}
 
 /** Other users of the host must not reach the volumes, which are open to any user ID. @throws UsageError */
 export async function createDiskVolumes(options: Options): Promise<void> {

@@ -51,7 +51,7 @@ export function localBackend(context: CommandContext): Backend {
     join: async (request) => await joinMachine(request, context),
     down: async (graceMs) => await down(graceMs, context),
     upgrade: async (request) => await upgradeMachine(request, context),
-    reset: async () => await reset(context),
+    reset: async (request) => await reset(request, context),
     kubeconfig: async (request) => await changeKubeconfig(request, context),
     unit: async (action, timeoutMs) => await unitActions[action](context, timeoutMs),
     status: async ({ fails }) => ((await status(context)) || !fails ? 0 : 1),

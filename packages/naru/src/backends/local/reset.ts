@@ -1,5 +1,5 @@
 import { lstat, realpath, rmdir } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { UsageError } from '@naru/component';
 import { listBackups } from '../../backups/rotate-backups.ts';
 import { describeFailure, RefusedError } from '../../base/errors.ts';
@@ -12,11 +12,12 @@ import { resetInUserNamespace } from '../../host/rootless/rootlesskit.ts';
 import { findUnit } from '../../host/systemd/installed-unit.ts';
 import { leaveControlPlane } from '../../membership/control-plane/leave-control-plane.ts';
 import { backupSettings, type BackupOptions } from '../../spec/options.ts';
-import { emptyDataDir, readOwnership } from '../../state/data-dir.ts';
+import { emptyDataDir, hasKeptVolumes, readOwnership, removeGitignore, type Remains } from '../../state/data-dir.ts';
 import { lastGoodMachine, lastGoodOptions } from '../../state/saved-options.ts';
 import { diskVolumesOf, volumesIn } from '../../state/volume-directories.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
 import { endDeletedCluster } from '../../supervisor/deleted-data-dir.ts';
+import type { ResetRequest } from '../backend.ts';
 import { undoMerges } from '../operations/merge-kubeconfig.ts';
 import { stopMachine, stopUnit } from './down.ts';
 
@@ -58,15 +59,54 @@ async function releaseHost(context: CommandContext): Promise<void> {
   for (const error of await removeFromHostRuntime(machine, context)) context.remark(error);
 }
 
-async function deleteMachine(context: CommandContext): Promise<void> {
-  const { dataDir } = context;
+/** Removes the data directory if nothing is left in it, and reports what is. */
+async function finish(
+  { volumes, others }: Remains,
+  backups: BackupOptions | undefined,
+  context: CommandContext,
+): Promise<void> {
+  const { dataDir, print } = context;
+  const kept = await findBackups(dataDir, backups);
+  const left = others.filter((path) => !kept.some(({ dir }) => path.startsWith(`${relative(dataDir, dir)}/`)));
+  if (volumes.length === 0 && left.length === others.length) await removeGitignore(dataDir);
+  if (left.length > 0) {
+    print(`deleted naru's files in ${dataDir}; kept these, which naru did not create:`);
+    for (const path of left.slice(0, LISTED_MAX)) print(`  ${path}`);
+    if (left.length > LISTED_MAX) print(`  and ${left.length - LISTED_MAX} more`);
+  } else if (others.length + volumes.length > 0) print(`deleted the cluster in ${dataDir}`);
+  else if (await removeIfUnused(dataDir, context.cwd)) print(`deleted ${dataDir}`);
+  else print(`deleted everything in ${dataDir}; kept the empty directory`);
+  for (const { dir, names } of kept)
+    print(
+      `kept the backups in ${dir}; they contain the cluster's keys and Secrets. To restore the latest:\n` +
+        `  ${commandLine(`restore ${shellWord(join(dir, names.at(-1) ?? ''))}`, context)}`,
+    );
+  if (volumes.length === 0) return;
+  print('kept these volumes, which a restored or rejoined cluster uses again:');
+  for (const path of volumes) print(`  ${join(dataDir, path)}`);
+  print(`To delete them: ${commandLine('reset --volumes', context)}`);
+}
+
+/** For a directory whose cluster has been deleted, or that never had one. */
+async function resetRemains(request: ResetRequest, context: CommandContext): Promise<void> {
+  const { dataDir, env } = context;
+  await stopUnit(context);
+  await removeUnit(context);
+  if (!(await hasKeptVolumes(dataDir))) return context.print(`nothing to delete: no cluster found in ${dataDir}`);
+  await using _lock = isInNamespaces(env) ? undefined : await lockStopped(dataDir);
+  const remains = await emptyDataDir(dataDir, undefined, request).catch(async (error: NodeJS.ErrnoException) => {
+    // The containers of rootless nodes write files as the user's subordinate IDs.
+    if (!['EACCES', 'EPERM'].includes(error.code ?? '') || process.getuid?.() === 0) throw error;
+    return await resetInUserNamespace(request, context);
+  });
+  if (remains !== undefined) await finish(remains, undefined, context);
+}
+
+async function deleteMachine(request: ResetRequest, context: CommandContext): Promise<void> {
+  const { dataDir, print } = context;
   await endDeletedCluster(dataDir);
   const ownership = await readOwnership(dataDir);
-  if (ownership === undefined) {
-    await stopUnit(context);
-    await removeUnit(context);
-    return context.print(`nothing to delete: no cluster found in ${dataDir}`);
-  }
+  if (ownership === undefined) return await resetRemains(request, context);
   await leaveControlPlane(dataDir, context);
   // In a user namespace, this command only deletes: the one that started it has stopped the cluster, and holds the lock.
   const isInner = isInNamespaces(context.env);
@@ -79,35 +119,25 @@ async function deleteMachine(context: CommandContext): Promise<void> {
   await using _lock = isInner ? undefined : await lockStopped(dataDir);
   const { etcd, rootless, backups } = (await lastGoodOptions(dataDir)) ?? {};
   if (rootless === undefined) await releaseHost(context);
-  else if (process.getuid?.() !== 0) return await resetInUserNamespace(context);
+  else if (process.getuid?.() !== 0) return await resetInUserNamespace(request, context);
   else if (!isInner && (await findClusterProcesses(dataDir)).length > 0)
     throw new Error('the cluster is still running');
   const disk = diskVolumesOf((await lastGoodMachine(dataDir))?.options ?? {});
-  const remaining = await emptyDataDir(dataDir, ownership);
-  const kept = await findBackups(dataDir, backups);
-  const left = remaining.filter((path) => !kept.some(({ dir }) => path.startsWith(`${relative(dataDir, dir)}/`)));
-  if (left.length > 0) {
-    context.print(`deleted naru's files in ${dataDir}; kept these, which naru did not create:`);
-    for (const path of left.slice(0, LISTED_MAX)) context.print(`  ${path}`);
-    if (left.length > LISTED_MAX) context.print(`  and ${left.length - LISTED_MAX} more`);
-  } else if (remaining.length > 0) context.print(`deleted the cluster in ${dataDir}`);
-  else if (await removeIfUnused(dataDir, context.cwd)) context.print(`deleted ${dataDir}`);
-  else context.print(`deleted everything in ${dataDir}; kept the empty directory`);
-  for (const { dir, names } of kept)
-    context.print(
-      `kept the backups in ${dir}; they contain the cluster's keys and Secrets. To restore the latest:\n` +
-        `  ${commandLine(`restore ${shellWord(join(dir, names.at(-1) ?? ''))}`, context)}`,
-    );
-  // Other clusters may have volumes there too.
-  if (volumesIn(disk).length > 0) context.print(`kept the volumes in ${disk}; delete them if you do not need them`);
-  if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
+  await finish(await emptyDataDir(dataDir, ownership, request), backups, context);
+  const onDisk = volumesIn(disk);
+  if (disk !== undefined && onDisk.length > 0) {
+    print(`kept the volumes in ${disk}, which other clusters may share; delete them yourself if you do not need them:`);
+    for (const name of onDisk) print(`  ${name}`);
+    print(`A machine that joins again finds them with --local-volume-dir ${shellWord(dirname(disk))}.`);
+  }
+  if (etcd !== undefined) print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
 }
 
-export async function reset(context: CommandContext): Promise<void> {
-  await deleteMachine(context).catch((cause: Error) => {
+export async function reset(request: ResetRequest, context: CommandContext): Promise<void> {
+  await deleteMachine(request, context).catch((cause: Error) => {
     if (cause instanceof UsageError) throw cause;
     throw new RefusedError(
-      `reset is incomplete: ${describeFailure(cause).trim()}\nFix the cause and run \`naru reset\` again.`,
+      `reset is incomplete: ${describeFailure(cause).trim()}\nFix the cause and run the command again.`,
       { cause },
     );
   });

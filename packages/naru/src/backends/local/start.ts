@@ -8,9 +8,10 @@ import { findLeftovers, killLeftovers } from '../../process/process-table.ts';
 import type { MachineSpec } from '../../spec/cluster-spec.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
-import { protectNodeDirs, readOwnership } from '../../state/data-dir.ts';
+import { hideFromGit, protectNodeDirs, readOwnership } from '../../state/data-dir.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
-import { changeDiskVolumes } from '../../state/volume-directories.ts';
+import { kindOf } from '../../state/saved-options.ts';
+import { adoptVolumes, changeDiskVolumes } from '../../state/volume-directories.ts';
 import { checkComponentFlags } from '../../supervisor/check-config.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import { isAfterHandover } from '../../supervisor/handover.ts';
@@ -68,7 +69,7 @@ export async function clearForStart(
 
 /** Saves the options, unless a component rejects a new --extra-config value or `check` fails, and prints the changes. */
 export async function commitOptions<T extends MachineSpec['options'] & Parameters<typeof optionChanges>[0]>(
-  { options, processes }: MachineSpec & { readonly options: T },
+  { options, processes, nodes }: MachineSpec & { readonly options: T },
   {
     before,
     check,
@@ -86,7 +87,10 @@ export async function commitOptions<T extends MachineSpec['options'] & Parameter
   await changeDiskVolumes(before, options);
   if ((await readOwnership(context.dataDir)) === undefined)
     throw new RefusedError(`${context.dataDir} was deleted during the start`);
+  await hideFromGit(context.dataDir);
   await save(options);
   for (const line of optionChanges(before ?? options, options)) context.print(`changed ${line}`);
   await protectNodeDirs(context.dataDir, processes);
+  if (nodes.kind === 'host')
+    await adoptVolumes(context.dataDir, kindOf(context.dataDir) === 'cluster' ? 'node-1' : 'node');
 }

@@ -90,11 +90,14 @@ export async function runLaunched(
 }
 
 /** Runs `naru reset` where it may delete the files of images and volumes, which belong to the user's subordinate IDs. */
-export async function resetInUserNamespace(context: CommandContext): Promise<void> {
+export async function resetInUserNamespace(
+  { deletesVolumes }: { readonly deletesVolumes: boolean },
+  context: CommandContext,
+): Promise<void> {
   const { dataDir } = context;
   const status = await runLaunched(
     ['rootlesskit', 'env', markerOf(dataDir, 'node')],
-    ['reset', `--data-dir=${dataDir}`],
+    ['reset', `--volumes=${deletesVolumes}`, `--data-dir=${dataDir}`],
     context,
   );
   if (status !== 0) throw new Error('failed to delete the files in a user namespace; root can delete them too');
