@@ -73,6 +73,11 @@ export async function ensureJq(): Promise<string> {
   return (await onPath('jq')) ?? (await installDebian('jq', 'jq'));
 }
 
+/** setfacl and getfacl. */
+export async function ensureSetfacl(): Promise<string> {
+  return (await onPath('setfacl')) ?? (await installDebian('setfacl', 'acl'));
+}
+
 /** A shell, for the tests of completion. */
 export async function ensureShell(name: 'bash' | 'zsh' | 'fish'): Promise<string> {
   return (await onPath(name)) ?? (await installDebian(name, name));

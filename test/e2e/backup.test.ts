@@ -77,6 +77,7 @@ await t.test(
   async (t) => {
     await cluster.naru('down');
     const before = members.map((name) => readFileSync(logOf(name)));
+    const earlier = readFileSync(logOf('kv-1.before-restore'));
     // The record cannot be written, so the restore ends after the swap.
     const obstacle = inDataDir('store', 'kv-3.empty');
     mkdirSync(obstacle);
@@ -86,7 +87,8 @@ await t.test(
     renameSync(inDataDir('kv-3'), inDataDir('kv-3.restoring'));
     await t.rejects(cluster.up(), /a restore was interrupted; run it again/u);
     await cluster.naru('restore', file);
-    for (const [i, log] of before.entries()) t.ok(log.equals(readFileSync(logOf(`kv-${i + 1}.before-restore`))));
+    for (const [i, log] of before.entries()) t.ok(log.equals(readFileSync(logOf(`kv-${i + 1}.before-restore-2`))));
+    t.ok(earlier.equals(readFileSync(logOf('kv-1.before-restore'))), 'the data from before the first restore stays');
     await cluster.up();
     t.equal(await names(), 'before');
     const list = await cluster.kubectl('get', '--raw', '/api/v1/namespaces/default/configmaps');
@@ -137,6 +139,16 @@ const token = (await cluster.kubectl('create', 'token', 'robot')).trim();
 const oldKubeconfig = join(outside, 'kubeconfig');
 writeFileSync(oldKubeconfig, readFileSync(cluster.kubeconfig));
 
+await t.test('status --check fails while the latest scheduled backup has failed', async (t) => {
+  const check = async () => await cluster.naruResult('status', '--check');
+  await eventually(async () => (await check()).code === 0, patiently);
+  renameSync(encryptionConfig, `${encryptionConfig}.away`);
+  await eventually(async () => (await status()).includes('a backup failed'), patiently);
+  t.match(await check(), { code: 1, stderr: /a backup failed .* unreadable without/u });
+  renameSync(`${encryptionConfig}.away`, encryptionConfig);
+  await t.resolves(eventually(async () => (await check()).code === 0, patiently));
+});
+
 await t.test('the supervisor takes scheduled backups, prunes them, and reports a failure', async (t) => {
   const hasSecret = (name: string): boolean => readFileSync(join(dir, name)).includes('secrets/default/kept');
   const hasAccount = (name: string): boolean => readFileSync(join(dir, name)).includes('default/robot');
@@ -158,7 +170,7 @@ await t.test('the supervisor takes scheduled backups, prunes them, and reports a
 
 await t.test('a scheduled backup restores the cluster and its keys after a reset', async (t) => {
   t.match(await cluster.naru('reset'), /^deleted the cluster in .*\nkept the backups in .*\n.* restore .*\.tar/mu);
-  t.same(readdirSync(cluster.dataDir), ['backups']);
+  t.same(readdirSync(cluster.dataDir), ['.gitignore', 'backups']);
   t.same(readdirSync(dir), backups(), 'no unfinished backup remains');
   rmSync(encryptionConfig);
 

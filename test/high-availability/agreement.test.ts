@@ -1,6 +1,6 @@
 // Ordinary mistakes on three control-plane machines: an abandoned join, a change on one machine, a removal, and a restore.
 import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
@@ -168,12 +168,14 @@ await runScenario(t, cluster, {
     await reboot('third');
     await machines.naru('first', 'member', 'remove', 'third');
     await cluster.kubectl('first', 'delete', 'node', 'third');
-    await t.rejects(machines.naru('third', 'up', '--detach'), { code: 3, message: /has been removed .* reset /u });
+    await t.rejects(machines.naru('third', 'up', '--detach'), {
+      code: 3,
+      message: /has been removed .* can join again /u,
+    });
     await servesNoApi(t, 'third');
     await t.rejects(cluster.kubectl('first', 'get', 'node', 'third'), { message: /NotFound/u });
 
     const rejoin = async (): Promise<void> => {
-      await machines.naru('third', 'reset');
       await machines.naru('third', ...(await cluster.invite('first')), encrypting('third'));
       await cluster.survives('first', '1 of 3');
     };
@@ -207,8 +209,13 @@ await runScenario(t, cluster, {
     t.ok(existsSync(join(cluster.dir, 'superseded.db')), 'the superseded store can be backed up');
 
     await machines.naru('first', 'up', '--detach');
-    await machines.naru('second', 'reset');
-    await machines.naru('second', ...(await cluster.invite('first')), encrypting('second'));
+    const volume = join(machines.dataDirOf('second'), 'node-1', 'local-volumes', 'pvc-kept');
+    mkdirSync(volume, { recursive: true });
+    t.match(
+      await machines.naru('second', ...(await cluster.invite('first')), encrypting('second')),
+      /kept the previous data of kv-\d+ in /u,
+    );
+    t.ok(existsSync(volume));
     await cluster.survives('second', '0 of 2');
     t.ok(await cluster.kubectl('second', 'get', 'configmap', 'in-restored-store'));
   },

@@ -1,6 +1,6 @@
 // docs/guides/server.md, from the installed package, on machines that are namespaces without a route out. Only systemctl is a fake.
 import assert from 'node:assert/strict';
-import { existsSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { removeTree } from '@naru/node';
 import { eventually, runProgram } from '@naru/testkit';
@@ -149,6 +149,37 @@ await t.test('Run a server', async (t) => {
     t.equal(await eventually(fetch, patient), 'Hello\n');
   });
 
+  await t.test('a backup names the claim whose data is on the worker', async (t) => {
+    const metadata = { name: 'orders' };
+    const container = {
+      name: 'db',
+      image: IMAGE,
+      command: ['sh', '-c', 'trap exit TERM; sleep 3600 & wait'],
+      volumeMounts: [{ name: 'data', mountPath: '/data' }],
+    };
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'orders' } }];
+    await apply(
+      {
+        apiVersion: 'v1',
+        kind: 'PersistentVolumeClaim',
+        metadata,
+        spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } },
+      },
+      {
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata,
+        spec: { nodeSelector: { 'kubernetes.io/hostname': 'worker' }, containers: [container], volumes },
+      },
+    );
+    await eventually(async () => await type(`kubectl exec orders -- sh -c 'echo 42 > /data/count'`), patient);
+    const [{ script }] = await stepsOf('docs/guides/server.md', 'Back up');
+    t.match(
+      await type(`exec 2>&1\n${script}`),
+      /lacks the data of these claims:\n {2}default\/orders \(on worker\)\n\S/u,
+    );
+  });
+
   await t.test('an internal Gateway answers the pods of both machines, and refuses another machine', async (t) => {
     await apply(...gatewayResources.map(definitionOf));
     await eventually(async () => await type('kubectl get gatewayclass naru'), patient);
@@ -174,12 +205,49 @@ await t.test('Run a server', async (t) => {
   });
 
   await t.test('a machine with another name and address restores the application with its volume', async (t) => {
-    for (const name of ['worker', 'server']) await machines.wipe(name);
+    await machines.wipe('server');
     await removeTree(join(disk, 'naru-volumes'));
     t.match(await follow('Restore on a new server', 'spare'), /restored the volume/u);
     await type('sudo naru load busybox.tar --data-dir /var/lib/naru', 'spare');
     t.equal(await site(spare), 'Hello\n');
     t.equal(await type(`kubectl get node server -o jsonpath='{.status.addresses[0].address}'`, 'spare'), spare);
+  });
+
+  await t.test(
+    'the worker follows the server to its new address, and keeps its volume, also through a reset',
+    async (t) => {
+      const [token, rejoin] = await stepsOf('docs/guides/server.md', 'Bring the workers along');
+      const [command] = /naru join .*$/mu.exec(await type(token.script, 'spare')) ?? assert.fail('no command');
+      const script = rejoin?.script.replace(/naru join \S+ --token TOKEN --ca-hash HASH/u, command) ?? '';
+      const works = async (): Promise<string> => {
+        const read = `kubectl exec orders -- sh -c 'cat /data/count && timeout 3 wget -qO- site.default'`;
+        return await eventually(async () => await type(read, 'spare'), patient);
+      };
+      const other = command.replace(/sha256:\w+/u, `sha256:${'0'.repeat(64)}`);
+      await t.rejects(type(`${other} --data-dir /var/lib/naru`, 'worker'), /which has another CA/u);
+      await t.rejects(type(`${command} --data-dir /var/lib/naru --detach`, 'worker'), /the node is running/u);
+      await type(script, 'worker');
+      t.equal(await works(), '42\nHello\n');
+
+      t.match(
+        await type('naru reset --data-dir /var/lib/naru', 'worker'),
+        /kept these volumes.*\n.*\/node\/local-volumes\/pvc-/u,
+      );
+      await type(
+        `${command} --data-dir /var/lib/naru --detach; naru load busybox.tar --data-dir /var/lib/naru`,
+        'worker',
+      );
+      t.equal(await works(), '42\nHello\n');
+    },
+  );
+
+  await t.test('status --check fails for a claim whose directory is missing', async (t) => {
+    const check = async (): Promise<string> => await type('naru status --check --data-dir /var/lib/naru', 'spare');
+    await eventually(check, patient);
+    const [volume = ''] = globSync(join(disk, 'naru-volumes', 'pvc-*'));
+    renameSync(volume, `${volume}.old`);
+    await t.rejects(check(), /default\/site: \S+ is missing/u);
+    renameSync(`${volume}.old`, volume);
   });
 
   await t.test('a reset keeps the second disk', async (t) => {

@@ -362,9 +362,28 @@ await t.test('the life cycle of a local volume', async (t) => {
     await choose('lost', 'n9');
     await settle();
     t.equal((await read('lost')).metadata.annotations?.[selectedNode], undefined);
-    t.ok((await running.reasons('lost')).includes('ProvisioningFailed'));
+    const failures = (await running.reasons('lost')).filter((reason) => reason === 'ProvisioningFailed');
+    t.equal(failures.length, 1, 'a claim that waits for another node gets no further warning');
     await choose('lost', 'n1');
     t.match((await expectBound('lost')).spec?.volumeName, /^pvc-/u);
+  });
+
+  await t.test('no data is deleted on a node that does not report to this cluster', async (t) => {
+    const report = async (status: string): Promise<unknown> =>
+      await client.patch(
+        nodes,
+        'n1',
+        'merge',
+        { status: { conditions: [{ type: 'Ready', status }] } },
+        { subresource: 'status' },
+      );
+    await report('Unknown');
+    await client.delete(persistentVolumeClaims, 'lost', { namespace });
+    await running.clock.advance(1000);
+    t.equal(dirs.size, 1);
+    await report('True');
+    await running.clock.advance(5000);
+    t.equal(dirs.size, 0);
   });
 
   await t.test('a pod’s ephemeral volume gets a claim of its own', async (t) => {

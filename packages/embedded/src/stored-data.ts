@@ -1,9 +1,10 @@
-/** Inspects encryption at rest for the CLI. It uses the API server's and the store's own code, but starts neither. */
+/** Inspects stored data for the CLI. It uses the API server's and the store's own code, but starts neither. */
+import type { PersistentVolume, Service } from '@naru/api';
 import {
   isEncrypted,
-  isReadable,
   normalizePrefix,
   parseEncryptionConfig,
+  plaintextOf,
   type EncryptionKeys,
 } from '@naru/apiserver/encryption';
 import { visitSnapshotFile } from '@naru/kv-raft/snapshot-files';
@@ -13,20 +14,43 @@ export type { EncryptionKeys };
 /** The keys of an EncryptionConfiguration. @throws UsageError if it is invalid */
 export const encryptionKeysOf = (config: string): EncryptionKeys => parseEncryptionConfig(config, '').keys();
 
+export interface SnapshotContents {
+  /** The encrypted objects that the configuration cannot decrypt, by their keys below the prefix. */
+  readonly undecryptable: readonly string[];
+  readonly volumes: readonly PersistentVolume[];
+  readonly services: readonly Service[];
+}
+
+function orUndefined<T>(parse: () => T): T | undefined {
+  try {
+    return parse();
+  } catch {
+    return undefined;
+  }
+}
+
 /**
- * The encrypted objects in a snapshot that a configuration cannot decrypt, by their keys below the prefix.
- * @throws UsageError if the configuration is invalid, or Error if the snapshot is
+ * Reads a whole snapshot with the reader that a restore uses. An invalid encryption configuration decrypts nothing.
+ * @throws Error if the file is not a valid snapshot
  */
-export async function findUndecryptable(
+export async function readSnapshotContents(
   snapshot: string,
   { config, etcdPrefix }: { readonly config: string | undefined; readonly etcdPrefix: string },
-): Promise<readonly string[]> {
+): Promise<SnapshotContents> {
   const root = normalizePrefix(etcdPrefix);
-  const encryption = config === undefined ? undefined : parseEncryptionConfig(config, root);
-  const found: string[] = [];
+  const encryption = config === undefined ? undefined : orUndefined(() => parseEncryptionConfig(config, root));
+  const [undecryptable, volumes, services]: [string[], PersistentVolume[], Service[]] = [[], [], []];
   await visitSnapshotFile(snapshot, (key, value) => {
-    if (key.startsWith(`${root}/`) && isEncrypted(value) && !isReadable(encryption, key, value))
-      found.push(key.slice(root.length + 1));
+    if (!key.startsWith(`${root}/`)) return;
+    const [path, plain] = [
+      key.slice(root.length + 1),
+      isEncrypted(value) ? plaintextOf(encryption, key, value) : value,
+    ];
+    // Another API server may have stored protobuf in an external etcd.
+    const addTo = (list: unknown[]): void => void orUndefined(() => list.push(JSON.parse(String(plain))));
+    if (plain === undefined) undecryptable.push(path);
+    else if (path.startsWith('persistentvolumes/')) addTo(volumes);
+    else if (path.startsWith('services/specs/')) addTo(services);
   });
-  return found;
+  return { undecryptable, volumes, services };
 }

@@ -80,7 +80,7 @@ const cases: readonly (readonly [title: string, given: Case, action: string, tex
   ['no peer responds', { peers: [off, off], hasLeader: false }, 'wait', /no other control-plane machine/u],
   ['no peer responds, but the local members are a quorum', { peers: [off, off] }, 'serve'],
 
-  ['a peer has restored a backup', { peers: [restored, same] }, 'refuse', /restored on m2 .*`naru reset`/u],
+  ['a peer has restored a backup', { peers: [restored, same] }, 'refuse', /restored on m2 .*Join this machine again/u],
   ['that is seen while running', { peers: [restored, same], isRunning: true }, 'refuse'],
   ['only its member tells', { peers: [{ store: restored.store }, same] }, 'refuse'],
   ['the restored peer is off again', { peers: [off, same], record: saved(restored) }, 'refuse'],
@@ -107,7 +107,7 @@ const cases: readonly (readonly [title: string, given: Case, action: string, tex
     'a newer list lacks this machine',
     { peers: [withoutSelf(6), same], voters: others },
     'refuse',
-    /removed .*`naru reset`/u,
+    /removed .*can join again/u,
   ],
   ['its own list does', { record: { list: withoutSelf(6).list }, peers: [{}, {}], voters: others }, 'refuse'],
   ['that peer is off again', { peers: [off, off], record: saved(withoutSelf(6)), voters: off }, 'refuse'],

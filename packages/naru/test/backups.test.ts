@@ -1,8 +1,8 @@
 // Full and scheduled backups, on a single store and on files. With a supervisor: test/e2e/backup.test.ts.
 import { createCipheriv, createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, globSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { createWriteStream, existsSync, globSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { mkdir, open, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { basename, join } from 'node:path';
@@ -16,8 +16,9 @@ import { encodeArchive, readArchive } from '../src/backups/backup-archive.ts';
 import { backupName, describeBackups, expiredBackups } from '../src/backups/backup-plan.ts';
 import { openBackupRecord, readBackupRecord, saveBackupRecord } from '../src/backups/backup-record.ts';
 import { followSchedule } from '../src/backups/backup-schedule.ts';
-import { readKeys } from '../src/backups/cluster-keys.ts';
+import { installKeys, readKeys } from '../src/backups/cluster-keys.ts';
 import { takeFullBackup } from '../src/backups/full-backup.ts';
+import { markBackupDir } from '../src/backups/rotate-backups.ts';
 import { networksOf } from '../src/host/host-addresses.ts';
 import { tar } from '../src/host/images/oci-archive.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
@@ -159,6 +160,16 @@ await t.test("another cluster's keys are replaced only on request, and then all 
   t.same(await keysOf(dataDir), await keysOf(source));
   t.same(readFileSync(join(dataDir, 'pki', 'etcd', 'ca.key.before-restore')), oldKey);
   t.match((await resolveOptions(dataDir, {})).extraConfig?.[0], /restored-files/u);
+  t.notMatch(readFileSync(join(dataDir, 'cluster.json.before-restore'), 'utf8'), /extraConfig/u);
+
+  const third = await readKeys(join(await createCluster('third', {}), 'pki'));
+  await installKeys(join(dataDir, 'pki'), third);
+  t.same(
+    readFileSync(join(dataDir, 'pki', 'etcd', 'ca.key.before-restore')),
+    oldKey,
+    'a second replacement keeps both',
+  );
+  t.same(readFileSync(join(dataDir, 'pki', 'sa.key.before-restore-2')), readFileSync(join(source, 'pki', 'sa.key')));
   await run('reset', dataDir);
   t.notOk(existsSync(dataDir));
 });
@@ -338,9 +349,104 @@ await t.test(
       await t.rejects(run('backup', dataDir, '--rotate'), message);
       t.same(readdirSync(dir), [good]);
     }
+    for (const flags of [[], ['--full']]) {
+      await t.rejects(run('backup', dataDir, join(dir, good), ...flags), /failed its verification/u);
+      t.same(contentOf(dir), ['.', `${good} `], 'a backup by hand is verified too, before it replaces a file');
+    }
     t.match(await run('reset', dataDir), containing(`deleted ${dataDir}\nkept the backups in ${dir};`));
   },
 );
+
+await t.test('no backup is written while the disk of --backup-dir is not mounted', async (t) => {
+  const [mountPoint, dir] = [join(home, 'mnt'), join(home, 'mnt', 'backups')];
+  const dataDir = await createCluster('unmounted', { etcd, backups: { dir } });
+  await mkdir(mountPoint);
+  await t.rejects(markBackupDir(dir), { name: 'UsageError', message: /does not exist; mount its disk/u });
+  await t.rejects(run('backup', dataDir, '--rotate'), /seems not to be mounted/u);
+  t.same(readdirSync(mountPoint), []);
+  await mkdir(dir);
+  await t.rejects(run('backup', dataDir, '--rotate'), /seems not to be mounted/u, 'the directory is the mount point');
+  await markBackupDir(dir);
+  t.match(await run('backup', dataDir, '--rotate'), containing(join(dir, 'naru-')));
+});
+
+await t.test(
+  "a backup to stdout gets the mode of a backup's file, and no backup replaces a special file",
+  async (t) => {
+    const [dataDir, file] = [await createCluster('redirected', { etcd }), join(home, 'redirected.tar')];
+    await using handle = await open(file, 'w');
+    await handle.chmod(0o644);
+    const stdout = createWriteStream('', { fd: handle.fd, autoClose: false });
+    await runCommand(['backup', '-', '--full', `--data-dir=${dataDir}`], { cwd: home, env: process.env, stdout });
+    t.equal(statSync(file).mode & 0o777, 0o600);
+    await t.resolves(readArchive(file, join(home, 'redirected.db')));
+    await runProgram('mkfifo', [join(home, 'fifo')]);
+    await t.rejects(run('backup', dataDir, 'fifo'), /fifo is not a regular file/u);
+  },
+);
+
+await t.test('a backup names the claims that it lacks, and a restore those that have no data', slow, async (t) => {
+  await using own = await startStore();
+  for (const [name, node, phase] of [
+    ['here', 'second', 'Bound'],
+    ['there', 'worker', 'Bound'],
+    ['deleted', 'second', 'Released'],
+  ] as const) {
+    const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: [node] }];
+    const volume = {
+      metadata: { name: `pvc-${name}`, annotations: { 'pv.kubernetes.io/provisioned-by': 'naru.dev/local' } },
+      spec: {
+        claimRef: { namespace: 'shop', name, uid: name },
+        nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } },
+      },
+      status: { phase },
+    };
+    const body = { key: btoa(`/registry/persistentvolumes/pvc-${name}`), value: btoa(JSON.stringify(volume)) };
+    await fetch(`${own.clientUrl}/v3/kv/put`, { method: 'POST', body: JSON.stringify(body) });
+  }
+  const localVolumeDir = join(home, 'disk');
+  const volumes = join(localVolumeDir, 'naru-volumes');
+  const node = { runtime: 'containerd', nodes: 1, machine, localVolumeDir } as const;
+  const dataDir = await createCluster('claims', { ...node, etcd: { servers: [own.clientUrl] } });
+  await mkdir(join(volumes, 'pvc-here'), { recursive: true });
+  const lacks = (...lines: readonly string[]) => containing(['lacks the data of these claims:', ...lines].join('\n  '));
+  const both = lacks('shop/here (on second)', 'shop/there (on worker)\n');
+  t.match(await run('backup', dataDir, 'claims.db'), both);
+  t.match(await run('backup', dataDir, 'volumes.tar', '--volumes'), lacks('shop/there (on worker)\n'));
+  await saveOptions({ ...(await resolveOptions(dataDir, {})), hostNode: true });
+  t.match(await run('backup', dataDir, 'claims.tar', '--full'), both);
+
+  await rename(localVolumeDir, `${localVolumeDir}.lost`);
+  await t.rejects(run('restore', join(home, 'no-disk'), 'claims.tar', '--to-kv-raft'), /mount that disk/u);
+  await mkdir(localVolumeDir);
+  const said = await run('restore', join(home, 'new-disk'), 'claims.tar', '--to-kv-raft');
+  t.match(said, containing(`cannot start:\n  shop/here: ${join(volumes, 'pvc-here')} is missing\nMount`));
+  t.match(said, /not on this machine:\n {2}shop\/there \(on worker\)$/mu);
+  t.same(readdirSync(volumes), [], 'new claims have their directory');
+
+  const joined = join(home, 'joined-with-volumes');
+  t.notMatch(await run('restore', joined, 'volumes.tar', '--to-kv-raft'), /shop\/here/u);
+  t.match(await resolveOptions(joined, {}), { hostNode: true, machine: { name: 'second' } }, 'its node keeps its name');
+});
+
+await t.test('a forced restore at another address leaves the pool and the name to the original', slow, async (t) => {
+  const loadBalancerPool = '203.0.113.200-203.0.113.209';
+  const options = { runtime: 'containerd', nodes: 1, hostNode: true, machine, loadBalancerPool } as const;
+  const dataDir = await createCluster('announcing', { ...options, etcd });
+  const self = { name: machine.name, address, server: 'https://127.0.0.1:1', members: [] };
+  await saveMachineList(dataDir, { self, others: [] });
+  await run('backup', dataDir, 'announcing.tar', '--full');
+  const [copy, replacement] = [join(home, 'rehearsal'), join(home, 'replacement')];
+  t.match(
+    await run('restore', copy, 'announcing.tar', '--to-kv-raft', '--force'),
+    containing(`add --load-balancer-pool ${loadBalancerPool} to`),
+  );
+  t.equal((await resolveOptions(copy, {})).loadBalancerPool, undefined);
+  const said = await run('restore', replacement, 'announcing.tar', '--to-kv-raft');
+  t.equal((await resolveOptions(replacement, {})).loadBalancerPool, loadBalancerPool);
+  t.match(said, containing(`This machine replaces the one at ${address}.`));
+  t.notMatch(said, /reset|join/u);
+});
 
 interface Uptime {
   readonly fromMs: number;
@@ -382,7 +488,7 @@ await t.test('the schedule survives restarts, retries failures, and never runs d
   t.same(await status(17 * HOUR), [last('4h')]);
   const failsUntilMs = 100 * HOUR + 25 * MINUTE;
   t.same(await attemptsOf(dataDir, { fromMs: 100 * HOUR, toMs: failsUntilMs, failsUntilMs }), [6001, 6011, 6021]);
-  t.same(await status(failsUntilMs), ['warning: a backup failed 4m ago: the disk is on fire', last('3d')]);
+  t.same(await status(failsUntilMs), ['a backup failed 4m ago: the disk is on fire', last('3d')]);
   t.same(await attemptsOf(dataDir, { fromMs: failsUntilMs, toMs: 101 * HOUR }), [6031]);
   t.same(await attemptsOf(dataDir, { fromMs: HOUR, toMs: 2 * HOUR }), [61], 'the clock was set back');
   t.same(await attemptsOf(dataDir, { fromMs: 2 * HOUR, toMs: 3 * HOUR, backups: { dir: '/new' } }), [121]);

@@ -56,7 +56,7 @@ for (const hasRecord of [true, false]) {
 
 await t.test('up does not bootstrap a new store for a cluster that has lost all its members', async (t) => {
   const topology = await stoppedCluster(t, { wiped: names, hasRecord: true });
-  await t.rejects(up(topology), /have no data, but this cluster has run before[^]*reset/u);
+  await t.rejects(up(topology), /have no data, but this cluster has run before[^]* restore BACKUP/u);
 });
 
 await t.test('an existing cluster is not moved to an external store that is empty or unusable', async (t) => {

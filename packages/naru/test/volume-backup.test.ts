@@ -13,22 +13,23 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import t from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { slow } from '@naru/testkit/scale';
-import { encodeArchive, readArchive } from '../src/backups/backup-archive.ts';
+import { encodeArchive, readArchive, writeVerified } from '../src/backups/backup-archive.ts';
 import { readKeys } from '../src/backups/cluster-keys.ts';
 import { checkVolumeTargets, findVolumes, restoreVolumes } from '../src/backups/volume-backup.ts';
 import type { CommandContext } from '../src/base/terminal.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
-import { changeDiskVolumes } from '../src/state/volume-directories.ts';
+import { adoptVolumes, changeDiskVolumes } from '../src/state/volume-directories.ts';
 
 const home = t.testdir({ snapshot: 'store' });
 const printed: string[] = [];
 const print = (line: string): void => void printed.push(line);
-const context = { print, remark: print } as CommandContext;
+const context = { print, remark: print, env: process.env } as CommandContext;
 const pki = join(home, 'pki');
 await ensureClusterPki({
   dir: pki,
@@ -51,11 +52,11 @@ function put(volume: string, data: string | Buffer): void {
   writeFileSync(join(volume, 'file'), data, { mode: 0o640 });
 }
 
-async function backUp(options: ClusterOptions): Promise<string> {
+async function backUp(options: ClusterOptions, env = process.env): Promise<string> {
   const file = `${options.dataDir}.tar`;
   const configuration = { options: undefined, keys: await readKeys(pki), files: [] };
   await pipeline(
-    encodeArchive(configuration, join(home, 'snapshot'), findVolumes(options, context)),
+    encodeArchive(configuration, join(home, 'snapshot'), findVolumes(options, { ...context, env })),
     createWriteStream(file),
   );
   return file;
@@ -65,7 +66,8 @@ await t.test('a restore brings back the missing volumes of both places, and keep
   const [source, target] = [machineAt('source'), machineAt('target')];
   for (const name of ['pvc-a', 'pvc-moved']) put(join(source.own, name), name);
   for (const name of ['pvc-b', 'pvc-c']) put(join(source.disk, name), name);
-  put(join(source.disk, '..', 'photos'), "the user's");
+  for (const path of [join(source.disk, '..', 'photos'), join(source.own, 'pvc-a.old')]) put(path, "the user's");
+  writeFileSync(join(source.own, 'pvc-notes'), 'no directory');
   symlinkSync('/etc/passwd', join(source.own, 'pvc-a', 'link'));
   linkSync(join(source.own, 'pvc-a', 'file'), join(source.own, 'pvc-a', 'same'));
   const file = await backUp(source);
@@ -87,6 +89,43 @@ await t.test('a restore brings back the missing volumes of both places, and keep
 
   renameSync(source.disk, `${source.disk}.unmounted`);
   t.throws(() => findVolumes(source, context), /does not exist; mount its disk/u);
+});
+
+await t.test('status 1 of tar is a warning only if the archive is complete', async (t) => {
+  const source = machineAt('other-tar');
+  put(join(source.disk, 'pvc-a'), 'data');
+  const backUpWith = async (script: string): Promise<string> => {
+    writeFileSync(join(home, 'tar'), `#!/bin/sh\nPATH='${process.env['PATH']}'\n${script}\n`, { mode: 0o755 });
+    return await backUp(source, { PATH: home });
+  };
+  await t.rejects(backUpWith('echo unrecognized option >&2; exit 1'), /pvc-a with GNU tar: unrecognized option/u);
+  await t.rejects(backUpWith('tar "$@" | head -c 1024; exit 1'), /failed to read the volume/u);
+  await t.rejects(backUpWith('exit 0'), /its output is incomplete/u);
+  await backUpWith('tar "$@"; exit 1');
+  t.match(printed.at(-1), /pvc-a changed while it was read/u);
+});
+
+await t.test('an archive that a restore would refuse fails its verification', async (t) => {
+  const configuration = { options: undefined, keys: await readKeys(pki), files: [] };
+  const write = async (name: string, sink = async (): Promise<void> => await Promise.resolve()): Promise<void> => {
+    const data = Readable.from([Buffer.from('data')]);
+    await writeVerified(encodeArchive(configuration, join(home, 'snapshot'), [{ name, data }]), sink);
+  };
+  await t.resolves(write('disk/pvc-a'));
+  await t.rejects(write('disk/pvc-a.old'), /failed its verification: unexpected entry/u);
+  await t.rejects(
+    write('disk/pvc-a', async () => await Promise.reject(new Error('disk full'))),
+    { message: 'disk full' },
+  );
+});
+
+await t.test('a machine that changes its role finds its volumes', async (t) => {
+  const { dataDir, own } = machineAt('promoted');
+  put(join(dataDir, 'node', 'local-volumes', 'pvc-a'), 'data');
+  await adoptVolumes(dataDir, 'node-1');
+  t.same([readdirSync(dataDir), readFileSync(join(own, 'pvc-a', 'file'), 'utf8')], [['node-1'], 'data']);
+  await adoptVolumes(dataDir, 'node');
+  t.same(readdirSync(join(dataDir, 'node', 'local-volumes')), ['pvc-a']);
 });
 
 await t.test('a large volume is stored in pieces, which tar can join and which must stay in order', slow, async (t) => {

@@ -1,5 +1,5 @@
 import type { EtcdClient } from '@naru/etcd-client';
-import { isReadable, type Encryption } from './encryption/encryption-config.ts';
+import { plaintextOf, type Encryption } from './encryption/encryption-config.ts';
 import { prefixEnd } from './keys.ts';
 
 /** A page stays below the client's response limit even if every value has the maximum size. */
@@ -16,7 +16,7 @@ export async function* readableKeys(
     const page = await client.range({ key: from, rangeEnd, limit: PAGE_KEYS });
     const last: Buffer | undefined = page.more ? page.kvs.at(-1)?.key : undefined;
     yield page.kvs.flatMap(({ key, value }) =>
-      isReadable(encryption, String(key), value) ? String(key).slice(prefix.length) : [],
+      plaintextOf(encryption, String(key), value) === undefined ? [] : String(key).slice(prefix.length),
     );
     from = last && Buffer.concat([last, Buffer.of(0)]);
   }

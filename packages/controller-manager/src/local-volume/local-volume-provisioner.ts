@@ -1,5 +1,6 @@
 import {
   defaultStorageClassOf,
+  findCondition,
   hasFinalizer,
   isAlreadyExists,
   isLocalVolume,
@@ -159,10 +160,13 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     const plan = volume === undefined ? 'none' : planDeletion(volume);
     if (volume === undefined || plan === 'none') return;
     // If the node was deleted, its data is considered gone too.
-    const node = this.#nodes.list().find((each) => volumeMatchesNode(volume, each))?.metadata.name;
+    const node = this.#nodes.list().find((each) => volumeMatchesNode(volume, each));
     if (plan === 'delete' && node !== undefined)
       try {
-        await this.#callKubelet('DELETE', node, name, signal);
+        // A restored copy of the cluster can reach the original's kubelets, but they do not report to it.
+        if (findCondition(node.status?.conditions, 'Ready')?.status === 'Unknown')
+          throw new Error(`node "${node.metadata.name}" does not report its status`);
+        await this.#callKubelet('DELETE', node.metadata.name, name, signal);
       } catch (error) {
         if (!signal.aborted)
           this.#recorder.event(volume, { type: 'Warning', reason: 'VolumeFailedDelete', message: messageOf(error) });

@@ -35,6 +35,8 @@ export function planProvision(claim: PersistentVolumeClaim, storageClass: Storag
     message: `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${why}`,
   });
   const nodeName = metadata.annotations[selectedNode];
+  // After a failure, the scheduler chooses a node again.
+  if (nodeName === undefined && storageClass.volumeBindingMode === 'WaitForFirstConsumer') return { kind: 'none' };
   if (nodeName === undefined) return refuse('local volumes require volumeBindingMode WaitForFirstConsumer');
   if (spec?.volumeMode === 'Block') return refuse('volumeMode Block is not supported: local volumes are directories');
   if (spec?.selector !== undefined) return refuse('claim.spec.selector is not supported');

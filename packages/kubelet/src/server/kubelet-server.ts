@@ -149,8 +149,13 @@ export class KubeletServer implements AsyncDisposable {
         url: '/localVolumes/:name',
         handler: async ({ params: { name }, raw }, reply) => {
           const [problem] = isDns1123Subdomain(name);
-          if (problem === undefined) return await run(this.#nodeOf(raw).localVolumes, name);
-          return await reply.code(400).type('text/plain; charset=utf-8').send(`invalid volume name: ${problem}`);
+          // The provisioner puts the text into an event.
+          const fail = async (code: number, message: string): Promise<unknown> =>
+            await reply.code(code).type('text/plain; charset=utf-8').send(message);
+          if (problem !== undefined) return await fail(400, `invalid volume name: ${problem}`);
+          return await run(this.#nodeOf(raw).localVolumes, name).catch(
+            async (error: Error) => await fail(500, error.message),
+          );
         },
       });
     };

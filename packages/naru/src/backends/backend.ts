@@ -5,7 +5,7 @@ import type { HostRuntimeRequest } from '../host/remote-runtime/runtime-checks.t
 import type { ClusterPkiOptions } from '../pki/cluster-pki.ts';
 import type { JoinOptions } from '../spec/joined-node.ts';
 import type { ChosenOptions, RowOptions } from '../spec/options.ts';
-import type { SnapshotOptions } from '../store/take-backup.ts';
+import type { BackupTarget } from '../store/take-backup.ts';
 import type { ControlAction } from '../supervisor/control-server.ts';
 
 export interface StartRequest {
@@ -47,7 +47,7 @@ export interface ResetRequest {
   readonly deletesVolumes: boolean;
 }
 
-export interface BackupRequest extends Pick<SnapshotOptions, 'file' | 'forEtcd'> {
+export interface BackupRequest extends Pick<BackupTarget, 'file' | 'forEtcd'> {
   readonly isFull: boolean;
   readonly hasVolumes?: boolean;
 }

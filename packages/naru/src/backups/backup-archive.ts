@@ -18,6 +18,7 @@ import { basename } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { RefusedError } from '../base/errors.ts';
 import { asNodeStream, tarEntries } from '../base/tar-entries.ts';
+import { VOLUME_NAME } from '../spec/data-dir-layout.ts';
 import { decodeMachines, encodeMachines, type Machine } from '../spec/machines.ts';
 import { keyFiles, unusableKey, type ClusterKeys } from './cluster-keys.ts';
 
@@ -30,7 +31,8 @@ const USTAR_MAGIC = { text: 'ustar', offset: 257 } as const;
 /** The limit for all entries except the snapshot and the volumes, which are held in memory. */
 const CONFIGURATION_BYTES_MAX = 64 << 20;
 const PIECE_BYTES = 16 << 20;
-const PIECE = /^volumes\/((?:node-\d+|disk)\/pvc-[\w-]+)\/(\d+)$/u;
+// Safe regex: VOLUME_NAME has one repetition, which the slash ends.
+const PIECE = new RegExp(`^volumes/((?:node-\\d+|disk)/${VOLUME_NAME})/(\\d+)$`, 'u');
 
 export interface ArchivedVolume {
   readonly name: string;
@@ -148,14 +150,14 @@ const nameOf = ({ header }: { readonly header: { readonly name: string } }): str
 
 /** Entry names never become paths: the snapshot goes to the caller's file, volumes are only checked, and the rest stays in memory. */
 async function readEntries(
-  file: string,
-  snapshot: string,
+  source: string | AsyncIterable<Buffer>,
+  snapshot: string | undefined,
 ): Promise<{ readonly small: ReadonlyMap<string, Buffer>; readonly sums: ReadonlyMap<string, string> }> {
   const small = new Map<string, Buffer>();
   const sums = new Map<string, string>();
   let bytes = 0;
   let last = { volume: '', number: 0 };
-  for await (const entry of await tarEntries(file)) {
+  for await (const entry of await tarEntries(source)) {
     const { type, size } = entry.header;
     const name = nameOf(entry);
     const [, volume, number] = PIECE.exec(name) ?? [];
@@ -166,11 +168,12 @@ async function readEntries(
     if (type !== 'file' || !(isKnownName(name) || volume !== undefined) || sums.has(name))
       throw new Error(`unexpected entry ${JSON.stringify(name)}`);
     const chunks = hashed(name, entry as AsyncIterable<Buffer>, sums);
-    if (name === SNAPSHOT) await writeFile(snapshot, chunks, { mode: 0o600 });
+    const discard = async (): Promise<unknown> => await Array.fromAsync(chunks, () => undefined);
+    if (name === SNAPSHOT) await (snapshot === undefined ? discard() : writeFile(snapshot, chunks, { mode: 0o600 }));
     else if (volume !== undefined) {
       last = { volume, number: last.volume === volume ? last.number + 1 : 1 };
       if (Number(number) !== last.number) throw new Error(`${name} is out of order`);
-      await Array.fromAsync(chunks, () => undefined);
+      await discard();
     } else if ((bytes += size) > CONFIGURATION_BYTES_MAX) throw new Error(`${name} is too large`);
     else small.set(name, Buffer.concat(await Array.fromAsync(chunks)));
   }
@@ -217,6 +220,31 @@ export async function readArchive(file: string, snapshot: string): Promise<Confi
     const { message, syscall } = cause as NodeJS.ErrnoException;
     const problem = syscall === undefined ? `${file} is damaged, or is not a naru backup` : `failed to unpack ${file}`;
     throw new RefusedError(`${problem}: ${message}`, { cause });
+  }
+}
+
+/** Passes each chunk of a new archive to `write`, and then to the reader of `readArchive`. @throws RefusedError if that refuses it */
+export async function writeVerified(
+  archive: AsyncIterable<Buffer>,
+  write: (chunk: Buffer) => Promise<unknown>,
+): Promise<void> {
+  let failure: unknown;
+  async function* written(): AsyncGenerator<Buffer> {
+    try {
+      for await (const chunk of archive) {
+        await write(chunk);
+        yield chunk;
+      }
+    } catch (error) {
+      failure = error;
+      throw error;
+    }
+  }
+  try {
+    decode(await readEntries(written(), undefined));
+  } catch (cause) {
+    if (failure instanceof Error) throw failure;
+    throw new RefusedError(`the new backup failed its verification: ${(cause as Error).message}`, { cause });
   }
 }
 

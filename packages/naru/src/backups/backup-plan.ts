@@ -56,7 +56,7 @@ export function describeBackups(
   const waitMs = record === undefined || lastFailure !== undefined ? 0 : dueAtMs(record, settings, nowMs) - nowMs;
   const none = waitMs > 0 ? `none yet; the first is due in ${formatSpan(waitMs)}` : 'none yet';
   return [
-    ...(lastFailure === undefined ? [] : [`warning: a backup failed ${ago(lastFailure)}: ${lastFailure.message}`]),
+    ...(lastFailure === undefined ? [] : [`a backup failed ${ago(lastFailure)}: ${lastFailure.message}`]),
     `last backup: ${lastSuccess === undefined ? none : `${ago(lastSuccess)} (${lastSuccess.file})`}`,
   ];
 }

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { RefusedError } from '../base/errors.ts';
 import { isPair, parses, readPem, writePrivate, writePublic } from '../pki/pem-files.ts';
+import { unusedSuffix } from '../store/restore-members.ts';
 
 /** PEM text, by path relative to the certificate directory. */
 export type ClusterKeys = ReadonlyMap<string, string>;
@@ -56,14 +57,15 @@ export function otherClusterError(pki: string, names: readonly string[], remedy:
   );
 }
 
-/** Writes each key that is missing, damaged or different. A different one is kept as NAME.before-restore. */
+/** Writes each key that is missing, damaged or different. A different one is kept as NAME.before-restore, or with a number. */
 export async function installKeys(pki: string, saved: ClusterKeys): Promise<void> {
   const present = await readKeys(pki);
+  const suffix = unusedSuffix(keyFiles.map((name) => join(pki, name)));
   for (const [name, text] of saved) {
     const file = join(pki, name);
     const identity = identityOf(present.get(name));
     if (existsSync(file) && identity === identityOf(text)) continue;
-    if (identity !== undefined) await writePrivate(`${file}.before-restore`, present.get(name) ?? '');
+    if (identity !== undefined) await writePrivate(`${file}.${suffix}`, present.get(name) ?? '');
     await (name.endsWith('.key') ? writePrivate : writePublic)(file, text);
   }
 }

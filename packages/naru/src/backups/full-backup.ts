@@ -1,16 +1,17 @@
 /** Takes a full backup: the store's snapshot, and everything else that a new machine needs to run the cluster. */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
+import { open } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { promisify } from 'node:util';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import type { Topology } from '../spec/topology.ts';
-import { takeBackup, withTemporaryFile, writeWhole, type SnapshotOptions } from '../store/take-backup.ts';
-import { encodeArchive, type Configuration } from './backup-archive.ts';
+import { replaceFile, takeSnapshot, withTemporaryFile, type BackupTarget } from '../store/take-backup.ts';
+import { encodeArchive, writeVerified, type Configuration } from './backup-archive.ts';
 import { readKeys, unusableKey } from './cluster-keys.ts';
-import { describeMissingKeys } from './missing-keys.ts';
 import { readOptionFiles } from './option-files.ts';
+import { describeLackingClaims, describeMissingKeys, inspectSnapshot } from './snapshot-contents.ts';
 import { findVolumes } from './volume-backup.ts';
 
 async function readConfiguration({ options, pki }: Topology, { remark }: CommandContext): Promise<Configuration> {
@@ -29,27 +30,43 @@ async function readConfiguration({ options, pki }: Topology, { remark }: Command
   return { options: hasOptions ? `${JSON.stringify(saved, undefined, 2)}\n` : undefined, keys, files: named, machines };
 }
 
+/** @param file undefined for stdout */
+async function writeArchive(
+  archive: AsyncIterable<Buffer>,
+  file: string | undefined,
+  { stdout }: CommandContext,
+): Promise<void> {
+  if (file === undefined) return await writeVerified(archive, promisify<Buffer>(stdout.write.bind(stdout)));
+  await replaceFile(file, async (unfinished) => {
+    await using handle = await open(unfinished, 'wx', 0o600);
+    await writeVerified(archive, async (chunk) => await handle.writeFile(chunk));
+    await handle.sync();
+  });
+}
+
 /**
  * A backup that lacks a key may still be the only one, so it is written too, but never in the place of a good one.
  * @param options.incompleteFile where to write such a backup. Default: beside `file`
  * @throws RefusedError, also after it has written such a backup
  */
 export async function takeFullBackup(
-  options: SnapshotOptions & { readonly incompleteFile?: string; readonly hasVolumes?: boolean | undefined },
+  options: BackupTarget & { readonly incompleteFile?: string; readonly hasVolumes?: boolean | undefined },
   context: CommandContext,
 ): Promise<void> {
   const { topology, file, incompleteFile = `${file}.incomplete` } = options;
   const volumes = options.hasVolumes === true ? findVolumes(topology.options, context) : [];
   await withTemporaryFile(context, async (snapshot) => {
-    await takeBackup({ ...options, file: snapshot }, context);
+    await takeSnapshot({ ...options, file: snapshot }, context);
     // After the snapshot, so that the encryption keys include those of all its objects.
     const configuration = await readConfiguration(topology, context);
-    const missing = await describeMissingKeys(snapshot, topology, configuration.files);
+    const contents = await inspectSnapshot(snapshot, topology, configuration.files);
+    const missing = describeMissingKeys(contents);
     const archive = encodeArchive(configuration, snapshot, volumes);
     // A backup of a Compose cluster never has the files that FLAGS names.
     const isIncomplete = missing !== undefined && configuration.options !== undefined;
-    if (file === undefined) await pipeline(archive, context.stdout, { end: false });
-    else await writeWhole(isIncomplete ? incompleteFile : file, archive);
+    await writeArchive(archive, file && (isIncomplete ? incompleteFile : file), context);
+    const archived = volumes.map(({ name }) => basename(name));
+    for (const line of describeLackingClaims(contents, archived)) context.remark(line);
     if (missing === undefined) return;
     if (!isIncomplete)
       return context.remark(`warning: ${missing}; keep a copy of the encryption configuration with it`);

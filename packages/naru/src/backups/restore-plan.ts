@@ -1,6 +1,6 @@
 /** Plans the restore of a full backup into a data directory, apart from the store. */
 import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '@naru/component';
 import { validate } from '@naru/component/configuration';
@@ -11,9 +11,12 @@ import { files } from '../spec/data-dir-layout.ts';
 import { defaultOptions, type ClusterOptions } from '../spec/options.ts';
 import { ANY_ADDRESS } from '../spec/ports.ts';
 import { compactConflict } from '../spec/validate-options.ts';
+import { hasKeptVolumes } from '../state/data-dir.ts';
 import { clusterFileSchema } from '../state/options-file-schema.ts';
 import { relocate } from '../state/options-file.ts';
 import { resolveOptions } from '../state/saved-options.ts';
+import { diskVolumesOf, volumesIn } from '../state/volume-directories.ts';
+import { unusedSuffix } from '../store/restore-members.ts';
 import { copyPathOf, type Configuration, type NamedFile } from './backup-archive.ts';
 import { differingKeys, installKeys, otherClusterError, readKeys } from './cluster-keys.ts';
 import { readOptionFiles, withCopies } from './option-files.ts';
@@ -23,6 +26,8 @@ export interface RestorePlan {
   readonly options: ClusterOptions;
   /** Whether the options come from the backup, rather than from the data directory. */
   readonly adoptsOptions: boolean;
+  /** The address of the machine that took the backup, if this host does not have it. */
+  readonly formerAddress?: string | undefined;
   /** Messages for the user after the restore. */
   readonly notes: readonly string[];
   /** Writes the keys and the files, but not the options. It is safe to repeat. */
@@ -55,6 +60,15 @@ function onThisHost(saved: ClusterOptions): ClusterOptions {
     // `naru up` chooses the cgroups anew.
     rootless: isRootless ? { cgroups: 'none' } : undefined,
   };
+}
+
+/** Volumes are bound to the name of their node. A joined control-plane machine keeps its name only as a host node. */
+async function keepingNodeName(saved: ClusterOptions, { volumes = [] }: Configuration): Promise<ClusterOptions> {
+  const hasVolumes =
+    volumes.length + volumesIn(diskVolumesOf(saved)).length > 0 || (await hasKeptVolumes(saved.dataDir));
+  if (saved.machine === undefined || !hasVolumes) return saved;
+  const { nodeGateway: _, ...machine } = saved.machine;
+  return { ...saved, hostNode: true, egress: undefined, machine };
 }
 
 /** The backup's options for a directory that has its own fixed ones. @throws RefusedError if the stored addresses would not fit */
@@ -117,11 +131,19 @@ export async function planRestore(
   const saved = parseOptions(backup.options, dataDir);
   const move = <T>(value: T): T => relocate(value, { from: saved.dataDir, to: dataDir });
   const moved = withCopies(move(saved), new Map(copies.map(({ path, copy }) => [move(path), copy])));
-  const options = hasOptions ? inExistingDirectory(moved, current) : onThisHost(moved);
+  const options = hasOptions ? inExistingDirectory(moved, current) : onThisHost(await keepingNodeName(moved, backup));
   const notes = copies.map(({ path, copy }) => `${path} is now ${copy}`);
   if (saved.listen !== undefined && options.listen === undefined)
     notes.push(
       `--listen ${saved.listen} does not apply here; to serve other hosts, pass --listen ADDRESS to \`naru up\``,
     );
-  return { options, adoptsOptions: true, notes, install: installWith(copies) };
+  const address = saved.machine?.address ?? saved.listen;
+  const formerAddress = address === undefined || isOwnAddress(address) ? undefined : address;
+  const install = async (): Promise<void> => {
+    // The store that the restore sets aside needs its options.
+    const file = join(dataDir, files.cluster);
+    if (hasOptions) await writeCopy(`${file}.${unusedSuffix([file])}`, await readFile(file));
+    await installWith(copies)();
+  };
+  return { options, adoptsOptions: true, formerAddress, notes, install };
 }

@@ -1,23 +1,21 @@
-/** One round of the backup schedule: take a full backup, verify it, and only then prune older ones. */
-import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
+/** One round of the backup schedule: take a full backup, which verifies it, and only then prune older ones. */
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { syncDirectory } from '@naru/component';
+import { invalidArgument, messageOf, syncDirectory } from '@naru/component';
 import { fileSystemSize, removeTree } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import { processStartTime } from '../process/process-table.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { backupSettings } from '../spec/options.ts';
 import type { Topology } from '../spec/topology.ts';
-import { runOffline } from '../store/offline-command.ts';
-import { withTemporaryFile } from '../store/take-backup.ts';
-import { readArchive } from './backup-archive.ts';
 import { backupIdOf, backupName, expiredBackups } from './backup-plan.ts';
 import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
 import { takeFullBackup } from './full-backup.ts';
 
-/** During the verification there are the archive, its snapshot and the restored member. The store needs room for one more. */
-const COPIES = 4;
+/** While the archive is written, its snapshot exists too. The store needs room for one more. */
+const COPIES = 3;
 /** Left free for the store's log, which usually shares the disk. */
 const RESERVE_BYTES = 256 << 20;
 
@@ -32,19 +30,28 @@ async function requireSpace(dir: string, snapshotBytes: number): Promise<void> {
     );
 }
 
-/** Restores the archive into a scratch directory, as `naru restore` would. */
-async function verify(archive: string, scratch: string, context: CommandContext): Promise<void> {
-  await withTemporaryFile(context, async (snapshot) => {
-    await readArchive(archive, snapshot);
-    await runOffline(['restore', snapshot, `--data-dir=${scratch}`, '--disable-auth'], context);
-  }).catch((cause: Error) => {
-    throw new RefusedError(`the new backup failed its verification: ${cause.message}`, { cause });
+/** Tells a --backup-dir from the empty directory that its path leads to while its disk is not mounted. */
+const MARKER = '.naru-backups';
+
+/** Call it when --backup-dir is set or changed. @throws UsageError unless the directory exists and is writable */
+export async function markBackupDir(dir: string): Promise<void> {
+  await writeFile(join(dir, MARKER), '', { flag: 'a' }).catch((error: NodeJS.ErrnoException) => {
+    const problem =
+      error.code === 'ENOENT' ? 'does not exist; mount its disk, or create the directory' : messageOf(error);
+    throw invalidArgument('backup-dir', dir, problem);
   });
+}
+
+/** Backups identify the directory as well as its marker does. @throws RefusedError */
+async function requireMarked(dir: string): Promise<void> {
+  if (!existsSync(join(dir, MARKER)) && (await listBackups(dir)).length === 0)
+    throw new RefusedError(
+      `the disk of --backup-dir ${dir} seems not to be mounted. Mount it, or if this is the right place, create the file ${join(dir, MARKER)}`,
+    );
 }
 
 /** Creates this process's work directory, and removes those of killed processes. */
 async function createWorkDir(dir: string, id: string): Promise<string> {
-  await mkdir(dir, { recursive: true, mode: 0o700 });
   const prefix = `.unfinished-${id}-`;
   for (const name of (await readdir(dir)).filter((each) => each.startsWith(prefix))) {
     const pid = Number(name.slice(prefix.length));
@@ -55,7 +62,7 @@ async function createWorkDir(dir: string, id: string): Promise<string> {
   return workDir;
 }
 
-async function writeVerified(
+async function writeBackup(
   topology: Topology,
   { file, incompleteFile, workDir }: Readonly<Record<'file' | 'incompleteFile' | 'workDir', string>>,
   outer: CommandContext,
@@ -77,7 +84,6 @@ async function writeVerified(
     },
     context,
   );
-  await verify(archive, join(workDir, 'restored'), context);
   await rename(archive, file);
   await syncDirectory(dir);
 }
@@ -92,9 +98,12 @@ export async function rotateBackups(topology: Topology, context: CommandContext)
     const name = backupName({ timeMs, host: hostname(), id });
     const file = join(dir, name);
     const incompleteFile = join(dir, `naru-${id}.tar.incomplete`);
+    await (topology.options.backups?.dir === undefined
+      ? mkdir(dir, { recursive: true, mode: 0o700 })
+      : requireMarked(dir));
     const workDir = await createWorkDir(dir, id);
     try {
-      await writeVerified(topology, { file, incompleteFile, workDir }, context);
+      await writeBackup(topology, { file, incompleteFile, workDir }, context);
     } finally {
       await removeTree(workDir);
     }

@@ -16,7 +16,9 @@ import { createDiskVolumes, diskVolumesOf, volumesIn } from '../state/volume-dir
 import { readVolumes, type ArchivedVolume } from './backup-archive.ts';
 
 const DISK = 'disk';
-const TAR_FLAGS = ['--file=-', '--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*'];
+/** ACLs travel as extended attributes, which have numeric IDs. `--acls` would store user names, even with `--numeric-owner`. */
+const TAR_FLAGS = ['--file=-', '--numeric-owner', '--xattrs', '--xattrs-include=*'];
+const END_OF_ARCHIVE = Buffer.alloc(1024);
 const NEEDS_ROOT = 'without root, the files of containers belong to other users';
 
 /** @param holder `node-N` or `disk` */
@@ -24,15 +26,28 @@ const directoryOf = (holder: string, options: ClusterOptions): string =>
   (holder === DISK ? diskVolumesOf(options) : undefined) ??
   join(options.dataDir, holder, localVolumeDirectories.inRootDir);
 
-async function* pack(path: string, { remark }: CommandContext): AsyncGenerator<Buffer> {
+/** GNU tar exits with 1 if a file has changed, but other programs do so when they fail. Only a complete archive counts. */
+async function* pack(path: string, { env, remark }: CommandContext): AsyncGenerator<Buffer> {
+  let tail: Buffer = Buffer.alloc(0);
+  let failure: ProgramError | undefined;
   try {
-    yield* streamProgram('tar', ['--create', '--sparse', ...TAR_FLAGS, `--directory=${path}`, '.']);
+    for await (const chunk of streamProgram('tar', ['--create', '--sparse', ...TAR_FLAGS, `--directory=${path}`, '.'], {
+      env,
+    })) {
+      tail = Buffer.concat([tail, chunk.subarray(-END_OF_ARCHIVE.length)]).subarray(-END_OF_ARCHIVE.length);
+      yield chunk;
+    }
   } catch (error) {
     if (!(error instanceof ProgramError)) throw error;
-    if (error.code !== 1)
-      throw new RefusedError(`failed to read the volume ${path}: ${error.reason}`, { cause: error });
-    remark(`warning: ${path} changed while it was read; for a consistent copy, stop its pods first`);
+    failure = error;
   }
+  if (!tail.equals(END_OF_ARCHIVE) || (failure !== undefined && failure.code !== 1))
+    throw new RefusedError(
+      `failed to read the volume ${path} with GNU tar: ${failure?.reason ?? 'its output is incomplete'}`,
+      { cause: failure },
+    );
+  if (failure !== undefined)
+    remark(`warning: ${path} changed while it was read; for a consistent copy, stop its pods first`);
 }
 
 /** This machine's volumes. Each is read only when its data is iterated. @throws UsageError or RefusedError */
@@ -47,13 +62,23 @@ export function findVolumes(options: ClusterOptions, context: CommandContext): r
   });
 }
 
-/** Call it before the restore changes anything. @throws RefusedError if the volumes of a second disk would have no place */
-export function checkVolumeTargets(names: readonly string[], { localVolumeDir }: ClusterOptions): void {
-  if (!names.some((name) => dirname(name) === DISK)) return;
-  if (localVolumeDir === undefined)
+/**
+ * Call it before the restore changes anything.
+ * @param needsDisk whether --local-volume-dir must exist even if the backup has no volumes for it
+ * @throws RefusedError if the volumes of a second disk would have no place
+ */
+export function checkVolumeTargets(
+  names: readonly string[],
+  { localVolumeDir }: ClusterOptions,
+  { needsDisk = false } = {},
+): void {
+  const hasDiskVolumes = names.some((name) => dirname(name) === DISK);
+  if (hasDiskVolumes && localVolumeDir === undefined)
     throw new RefusedError('the backup has volumes of a second disk; first start the cluster with --local-volume-dir');
-  if (!existsSync(localVolumeDir))
-    throw new RefusedError(`the backup has volumes in ${localVolumeDir}; mount that disk, or create the directory`);
+  if ((hasDiskVolumes || needsDisk) && localVolumeDir !== undefined && !existsSync(localVolumeDir))
+    throw new RefusedError(
+      `the cluster keeps its volumes in ${localVolumeDir}; mount that disk, or create the directory`,
+    );
 }
 
 /** A volume gets its name only once it is complete. */
@@ -76,7 +101,7 @@ export async function restoreVolumes(file: string, options: ClusterOptions, cont
     const path = join(directoryOf(holder, options), volume);
     const existing = [path, join(directoryOf(DISK, options), volume)].find((each) => existsSync(each));
     if (existing !== undefined) {
-      context.print(`kept the volume ${existing}; to get the backup's, move it away and restore again`);
+      context.print(`kept the volume ${existing}; to get the backup's, rename it to ${volume}.old and restore again`);
       continue;
     }
     if (holder === DISK) await createDiskVolumes(options);

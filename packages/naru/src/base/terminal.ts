@@ -21,7 +21,7 @@ export interface CommandContext {
   /** Opens it, which costs time and changes a terminal's mode. */
   readonly stdin: () => Readable;
   /** For binary output; lines go through `print`. */
-  readonly stdout: Writable & { readonly isTTY?: boolean };
+  readonly stdout: Writable & { readonly isTTY?: boolean; readonly fd?: number };
   readonly print: (line: string) => void;
   /** Writes a line to stderr, so that it stays out of output that other programs parse. */
   readonly remark: (line: string) => void;

@@ -240,7 +240,7 @@ States:
       type: 'boolean',
       default: false,
       description:
-        'Exit with 1 if anything is at fault: a process, the store, a node, the disk or the network. Warnings do not count.',
+        'Exit with 1 if anything is at fault: a process, the store, a node, a volume, the disk, the network or the latest scheduled backup. Warnings do not count.',
     },
   },
   run: async ({ values, backend }) => await (await backend()).status({ fails: values.check }),

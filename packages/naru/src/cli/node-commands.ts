@@ -179,7 +179,8 @@ export const joinCommand = command({
 command. The node runs containers, so it requires root and the CNI plugins. It starts its own containerd,
 with runc, unless --container-runtime-endpoint names a runtime that the host already runs.
 With --control-plane, the host is a node and also part of the control plane.
-Without SERVER, the command starts the machine that has already joined from this data directory.`,
+Without SERVER, the command starts the machine that has already joined from this data directory.
+A stopped machine can join its cluster again, also at a new address, and keeps its volumes and images.`,
   usage: 'naru join [SERVER] [flags]',
   flags: joinFlags,
   stopsPods: true,

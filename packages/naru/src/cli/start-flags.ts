@@ -51,7 +51,10 @@ export const scheduleFlags = {
     description: 'Time between scheduled backups; 0 turns them off. (default 12h)',
   },
   'backup-retention': { type: 'integer', min: 1, description: 'Number of scheduled backups to keep. (default 5)' },
-  'backup-dir': { type: 'string', description: 'Directory of scheduled backups. (default DATA-DIR/backups)' },
+  'backup-dir': {
+    type: 'string',
+    description: 'Existing directory for the scheduled backups. (default DATA-DIR/backups)',
+  },
 } as const satisfies FlagTable;
 
 /** @returns only the options that were given. @throws UsageError */

@@ -1,5 +1,6 @@
 /** The commands for the store and its backups. */
-import { resolve } from 'node:path';
+import { fchmodSync, fstatSync, statSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import type { BackupRequest } from '../backends/backend.ts';
 import type { CommandContext } from '../base/terminal.ts';
@@ -160,11 +161,21 @@ const restoreFlags = {
     type: 'boolean',
     default: false,
     description:
-      "Restore even if other control-plane machines still serve the cluster. If this is one of the cluster's machines, they stop.",
+      "Restore even if other control-plane machines still serve the cluster. If this is one of the cluster's machines, they stop. At another address, the copy gets no load balancer pool.",
   },
   ...disableAuthFlag,
   ...dataDirFlag,
 } as const satisfies FlagTable;
+
+/** A shell creates the file of a redirection with the user's umask. */
+function protectOutput({ stdout: { fd }, remark }: CommandContext): void {
+  if (fd === undefined || !fstatSync(fd).isFile()) return;
+  try {
+    fchmodSync(fd, 0o600);
+  } catch (error) {
+    remark(`warning: other users may be able to read the backup: ${(error as Error).message}`);
+  }
+}
 
 /** @param name the file, or - for stdout @throws UsageError */
 export function parseBackup(
@@ -178,7 +189,11 @@ export function parseBackup(
     throw new UsageError(
       'refusing to write a backup to a terminal; redirect stdout to a file (with `docker compose`, also pass -T)',
     );
+  if (name === '-') protectOutput(context);
   const file = name === undefined || name === '-' ? undefined : resolve(context.cwd, name);
+  // A backup replaces the file, and a link such as /dev/stdout must stay.
+  if (file !== undefined && (dirname(file) === '/dev' || statSync(file, { throwIfNoEntry: false })?.isFile() === false))
+    throw new UsageError(`${file} is not a regular file; to write the backup to stdout, pass -`);
   return { isFull, file, forEtcd: format === 'etcd' ? { disableAuth } : undefined };
 }
 
@@ -186,7 +201,8 @@ export const backupCommand = command({
   summary: 'Save the store, or the whole cluster, to a file',
   details: `The cluster may be running or stopped. With - as FILE, the backup is written to stdout.
 It contains all API objects, including Secrets, and with --volumes the contents of volumes. By default, it is a
-plain snapshot of the store. A running cluster also takes full backups on a schedule; see \`naru up --help\`.`,
+plain snapshot of the store. Each backup is verified, and the claims whose data it lacks are listed.
+A running cluster also takes full backups on a schedule; see \`naru up --help\`.`,
   usage: 'naru backup FILE [flags]',
   flags: backupFlags,
   words: [0, 1],
@@ -206,7 +222,8 @@ export const restoreCommand = command({
 FILE is a full backup, or a snapshot from \`naru backup\` or from etcd.
 A full backup also restores the keys and options, so the data directory may be empty.
 Of the volumes in a backup, those that no longer exist are restored.
-The previous data is kept in the data directory as kv-*.before-restore.`,
+The claims that then have no data are listed.
+The previous data is kept in the data directory as kv-*.before-restore, with a number after each further restore.`,
   usage: 'naru restore FILE [flags]',
   flags: restoreFlags,
   words: [1, 1],

@@ -113,6 +113,7 @@ export function learn(
 }
 
 const disagreement = (action: Finding['action'], text: string): Finding => ({ action, text, isDisagreement: true });
+const WITH_TOKEN = 'with the command that `naru token create --control-plane` prints';
 const nameOf = ({ name, address }: Machine): string => `${name} (${address})`;
 
 const isOtherStore = ({ store: own }: AgreementRecord, report: MachineReport | undefined): boolean =>
@@ -126,12 +127,12 @@ function compareStores(peer: Machine, { machines, record, observation }: Situati
       disagreement(
         'refuse',
         `a backup was restored on ${nameOf(peer)}, so this machine's store is superseded. Its data is unchanged, and ` +
-          '`naru backup FILE` saves it. Run `naru reset`, and join this machine again. ' +
-          `To return to this store instead, reset ${peer.name} and run \`naru up --force\``,
+          `\`naru backup FILE\` saves it. Join this machine again ${WITH_TOKEN}. ` +
+          `To return to this store instead, stop ${peer.name} and run \`naru up --force\``,
       ),
     ];
   if (!isOtherStore(record, observation.answers.get(peer.address))) return [];
-  const remedy = 'If this store replaces that one, run `naru reset --data-dir DIR` there, and join it again';
+  const remedy = `If this store replaces that one, stop that machine, or join it again ${WITH_TOKEN}`;
   return [
     disagreement('warn', `${nameOf(peer)} serves another store, and its writes do not reach this one. ${remedy}`),
   ];
@@ -146,7 +147,9 @@ function findRemoval({ self, others }: MachineList, { record }: Situation): read
   const hasRetired = self.members.length === 0 && others.some(({ members }) => members.length > 0);
   if (!hasRetired && newest?.addresses.includes(self.address) !== false) return [];
   if (record.voters?.includes(self.address) !== true)
-    return [disagreement('refuse', 'this machine has been removed from the control plane; run `naru reset` on it')];
+    return [
+      disagreement('refuse', `this machine has been removed from the control plane; it can join again ${WITH_TOKEN}`),
+    ];
   const command = `naru member remove ${self.members.map(({ name }) => name).join(' ')} --data-dir DIR`;
   const text = `this machine is being removed from the control plane; if that stalls, run \`${command}\` on another one`;
   return [disagreement('wait', text)];

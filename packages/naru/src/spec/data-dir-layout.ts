@@ -43,7 +43,7 @@ const containerd: Layout = {
 
 const logsOf = (processes: string): Layout => ({ [`(supervisor|${processes})\\.log(\\.1)?`]: 'file' });
 const keyPairs = (names: string): Layout => ({ [`(${names})\\.(crt|key)`]: 'file' });
-const replacedKeys: Layout = { '(ca|front-proxy-ca|sa)\\.(crt|key|pub)\\.before-restore': 'file' };
+const replacedKeys: Layout = { '(ca|front-proxy-ca|sa)\\.(crt|key|pub)\\.before-restore(-\\d+)?': 'file' };
 const supervisor: Layout = { 'processes\\.json|naru\\.(sock|reserve)': 'file' };
 const CLIENTS = 'controller-manager|scheduler|cluster-dns|ingress|metrics-server|hollow-nodes|kubelet-\\d+';
 
@@ -62,7 +62,10 @@ export const layouts = {
       etcd: { ...keyPairs('ca|kv-\\d+|external-(ca|client)'), ...replacedKeys },
     },
     store: { 'state|restoring|kv-\\d+\\.(empty|prepared|replacement)': 'file' },
-    'kv-\\d+(\\.(before-restore|interrupted-restore|restoring))?': { 'member(\\.restoring|\\.replaced-\\w+)?': 'tree' },
+    'kv-\\d+(\\.(before-restore(-\\d+)?|interrupted-restore|restoring))?': {
+      'member(\\.restoring|\\.replaced-\\w+)?': 'tree',
+    },
+    'cluster\\.json\\.before-restore(-\\d+)?': 'file',
     'rootlesskit-state|restored-files': 'tree',
     '(agreement|backups|kubeconfig-merges|node-removals)\\.json': 'file',
     // The finished backups are not listed, so they survive a reset.

@@ -148,7 +148,7 @@ export async function saveJoinOptions(options: JoinOptions): Promise<void> {
 }
 
 const MACHINES_REMEDY =
-  'remove this machine with `naru member remove NAME --data-dir DIR` on another one, run `naru reset`, and join it again';
+  'remove this machine with `naru member remove NAME --data-dir DIR` on another one, and join it again with a new token';
 
 /** Undefined if no control-plane token was ever created. @throws UsageError if the file is damaged */
 export async function readMachineList(dataDir: string): Promise<MachineList | undefined> {

@@ -24,7 +24,8 @@ export function hasLog({ args }: Pick<ProcessSpec, 'args'>): boolean {
   }
 }
 
-async function setAside(memberDir: string, { requestedAt }: Replacement): Promise<void> {
+/** Renames a member's files, so that it can begin again under a new ID. */
+export async function setAside(memberDir: string, { requestedAt }: Pick<Replacement, 'requestedAt'>): Promise<void> {
   if (!existsSync(memberDir)) return;
   await rename(memberDir, `${memberDir}.replaced-${requestedAt}`);
   await using parent = await open(join(memberDir, '..'));

@@ -1,6 +1,6 @@
 /** Replaces the data of all store members with a backup. */
 import { existsSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+import { readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory, writeDurably } from '@naru/component';
 import { removeTree } from '@naru/node';
@@ -11,10 +11,17 @@ import type { Placement } from '../spec/placement.ts';
 import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
 import type { Topology } from '../spec/topology.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
-import { recordRestored } from './store-record.ts';
+import { resetRecord } from './store-record.ts';
 
-/** The suffix of the directory that keeps a member's previous data. */
-export const KEPT = 'before-restore';
+const KEPT = 'before-restore';
+
+/** The suffix under which to keep these paths: `before-restore`, or with a number if an earlier restore has used that. */
+export function unusedSuffix(paths: readonly string[]): string {
+  for (let count = 1; ; count++) {
+    const suffix = count === 1 ? KEPT : `${KEPT}-${count}`;
+    if (!paths.some((path) => existsSync(`${path}.${suffix}`))) return suffix;
+  }
+}
 
 export interface MemberPaths {
   /** The directory that is replaced. */
@@ -39,13 +46,13 @@ interface RestoreOptions {
   readonly finish?: (store: StoreMark) => Promise<void>;
 }
 
-/** A marker file that exists while the members' directories are being swapped. */
+/** A marker file that exists while the members' directories are being swapped. It holds the suffix of the previous data, or is empty for the first. */
 const markerOf = ({ recordDir }: Pick<Placement, 'recordDir'>): string => join(recordDir, 'restoring');
 
 /** @throws RefusedError if a restore was interrupted while swapping the members' directories */
 export function refuseInterruptedRestore(placement: Pick<Placement, 'recordDir'>): void {
   if (existsSync(markerOf(placement)))
-    throw new RefusedError(`a restore was interrupted; run it again. The previous data is kept as *.${KEPT}`);
+    throw new RefusedError(`a restore was interrupted; run it again. The previous data is kept as *.${KEPT}*`);
 }
 
 const syncParent = async (path: string): Promise<void> => await syncDirectory(dirname(path));
@@ -53,9 +60,10 @@ const syncParent = async (path: string): Promise<void> => await syncDirectory(di
 /**
  * Restores each member into a staging directory, then swaps the directories. A crash at any point loses nothing, and a second run
  * completes the restore. Old and restored members are never in place at the same time.
+ * @returns the suffix of the directories that keep the previous data
  * @throws RefusedError
  */
-export async function restoreMembers(options: RestoreOptions, context: CommandContext): Promise<void> {
+export async function restoreMembers(options: RestoreOptions, context: CommandContext): Promise<string> {
   const { topology, pathsOf } = options;
   const members = topology.processes.filter(({ role }) => role === 'kv');
   const paths = members.map(pathsOf);
@@ -65,16 +73,11 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
     for (const warning of warnings) context.remark(`warning: ${warning}`);
     await options.prepare?.();
     const marker = markerOf(topology);
-    if (!existsSync(marker)) {
-      for (const current of previous.filter((each) => existsSync(each))) {
-        await removeTree(`${current}.${KEPT}`);
-        await syncParent(current);
-      }
-      await writeDurably(marker, '');
-    }
+    if (!existsSync(marker)) await writeDurably(marker, unusedSuffix(previous));
+    const suffix = /^before-restore-\d+$/u.exec(await readFile(marker, 'utf8'))?.[0] ?? KEPT;
     for (const current of previous.filter((each) => existsSync(each))) {
       // If an interrupted run already set the previous data aside, this directory holds that run's restored data.
-      const aside = `${current}.${existsSync(`${current}.${KEPT}`) ? 'interrupted-restore' : KEPT}`;
+      const aside = `${current}.${existsSync(`${current}.${suffix}`) ? 'interrupted-restore' : suffix}`;
       await removeTree(aside);
       await rename(current, aside);
       await syncParent(current);
@@ -83,10 +86,11 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
       await rename(staged, current);
       await syncParent(current);
     }
-    await recordRestored(topology);
+    await resetRecord(topology);
     await options.finish?.(store);
     await rm(marker);
     await syncParent(marker);
+    return suffix;
   } finally {
     for (const { staging } of paths) await removeTree(staging);
   }

@@ -9,8 +9,7 @@ export interface StoreCommands {
   readonly logs: (name: string) => string;
   /** Rebuilds the store from the remaining members. */
   readonly recover: string;
-  /** Deletes the cluster. */
-  readonly reset: string;
+  readonly restore: string;
 }
 
 export const composeCommands: StoreCommands = {
@@ -18,7 +17,7 @@ export const composeCommands: StoreCommands = {
   logs: (name) => `docker compose logs ${name}`,
   recover:
     'docker compose down && docker compose run --rm -T backup > cluster.db && docker compose run --rm -T restore < cluster.db',
-  reset: 'docker compose down --volumes',
+  restore: 'docker compose down && docker compose run --rm -T restore < BACKUP',
 };
 
 /** @param commandLine turns `status` into `naru status` with the data directory */
@@ -27,7 +26,7 @@ export function machineCommands(commandLine: (command: string) => string): Store
     replace: (names) => commandLine(`member replace ${names.join(' ')}`),
     logs: (name) => commandLine(`logs ${name}`),
     recover: `${commandLine('backup cluster.db')} && ${commandLine('restore cluster.db')}`,
-    reset: commandLine('reset'),
+    restore: commandLine('restore BACKUP'),
   };
 }
 
@@ -69,7 +68,7 @@ export function describeLostQuorum(empty: readonly string[], total: number, comm
   const lost = `${listNames(empty)} ${empty.length === 1 ? 'has' : 'have'} no data`;
   return empty.length < total
     ? `${lost}, so the store has no quorum. To rebuild it from the remaining data:\n  ${commands.recover}`
-    : `${lost}, but this cluster has run before. Restore a backup, or delete the cluster:\n  ${commands.reset}`;
+    : `${lost}, but this cluster has run before. If the store's disk is not mounted, mount it. Otherwise restore a backup:\n  ${commands.restore}`;
 }
 
 /** The message for when so many members are down that there is no quorum. */

@@ -116,8 +116,8 @@ export class StoreRecord {
   }
 }
 
-/** Updates the record after a restore: every member has data, and unfinished replacements are obsolete. */
-export async function recordRestored(placement: Pick<Topology, 'recordDir' | 'members'>): Promise<void> {
+/** Updates the record after a restore or a join: the store exists, and unfinished replacements are obsolete. */
+export async function resetRecord(placement: Pick<Topology, 'recordDir' | 'members'>): Promise<void> {
   const record = new StoreRecord(placement);
   await record.setState('existing');
   for (const { name } of placement.members) {

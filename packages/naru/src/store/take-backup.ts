@@ -1,9 +1,8 @@
 /** Backs up a running or stopped store. */
-import { createReadStream, existsSync } from 'node:fs';
-import { mkdtemp, open, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
-import { pipeline } from 'node:stream/promises';
 import { clientTlsOptions, syncDirectory, UsageError } from '@naru/component';
 import { guardTemporary, removeTree } from '@naru/node';
 import { Agent } from 'undici';
@@ -16,8 +15,7 @@ import { bumpFlags, runOffline } from './offline-command.ts';
 
 export interface SnapshotOptions {
   readonly topology: Topology;
-  /** The output file; undefined for stdout. */
-  readonly file: string | undefined;
+  readonly file: string;
   /** The fallback if no member responds: the members' data directories to read, or advice to print if they are inaccessible. */
   readonly stopped: { readonly dataDirs: readonly string[] } | { readonly advice: string };
   /** Set to convert the snapshot to etcd's format. */
@@ -28,23 +26,30 @@ export interface SnapshotOptions {
   readonly checkSize?: CheckSize;
 }
 
-/** Writes the file atomically. Its mode is 0600, because it contains the cluster's Secrets. */
-export async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
+/** With an undefined file, the backup goes to stdout. */
+export type BackupTarget = Omit<SnapshotOptions, 'file'> & { readonly file: string | undefined };
+
+/** Replaces a file atomically, and only if `write` succeeds. It must create and sync the path that it is given. @throws RefusedError */
+export async function replaceFile<T>(file: string, write: (unfinished: string) => Promise<T>): Promise<T> {
   const unfinished = `${file}.part`;
   try {
     // An existing file would keep its mode.
     await rm(unfinished, { force: true });
-    await using handle = await open(unfinished, 'wx', 0o600);
-    await writeFile(handle, content);
-    await handle.sync();
+    const result = await write(unfinished);
     await rename(unfinished, file);
     // The user may be allowed to write to the directory, but not to read it.
     await syncDirectory(dirname(file)).catch(() => undefined);
+    return result;
   } catch (cause) {
     await rm(unfinished, { force: true }).catch(() => undefined);
     if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;
     throw new RefusedError(`failed to write ${file}: ${(cause as Error).message}`, { cause });
   }
+}
+
+/** Writes the file atomically. Its mode is 0600, because it contains the cluster's Secrets. */
+export async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
+  await replaceFile(file, async (path) => await writeFile(path, content, { flag: 'wx', mode: 0o600, flush: true }));
 }
 
 /** Provides the path for a snapshot in a private directory, which is removed afterwards. */
@@ -69,19 +74,9 @@ async function writeOffline(
   const { file, forEtcd } = options;
   const format =
     forEtcd === undefined ? [] : ['--format=etcd', ...bumpFlags(), `--disable-auth=${forEtcd.disableAuth}`];
-  let read = '';
-  const write = async (target: string): Promise<void> => {
-    const { source = '', warnings } = await runOffline(['backup', target, ...input, ...format], context);
-    for (const warning of warnings) context.remark(`warning: ${warning}`);
-    read = source;
-  };
-  if (file !== undefined) await write(file);
-  else
-    await withTemporaryFile(context, async (temporary) => {
-      await write(temporary);
-      await pipeline(createReadStream(temporary), context.stdout, { end: false });
-    });
-  return read;
+  const { source = '', warnings } = await runOffline(['backup', file, ...input, ...format], context);
+  for (const warning of warnings) context.remark(`warning: ${warning}`);
+  return source;
 }
 
 function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: SnapshotOptions): readonly string[] {
@@ -101,8 +96,8 @@ function healthyMembers(live: readonly LiveMember[]): readonly LiveMember[] {
   throw new RefusedError(`the store ${problem}; \`naru backup FILE --full\` saves what it has`);
 }
 
-/** Takes the backup from the best running member, or else from the members' directories. @throws RefusedError */
-export async function takeBackup(options: SnapshotOptions, context: CommandContext): Promise<void> {
+/** Writes an unverified snapshot from the best running member, or else from the members' directories. @throws RefusedError */
+export async function takeSnapshot(options: SnapshotOptions, context: CommandContext): Promise<void> {
   const { topology, file, stopped, checkSize } = options;
   const stop = new AbortController();
   const tls = await watchCredentials(topology, stop.signal).then(
@@ -137,7 +132,6 @@ export async function takeBackup(options: SnapshotOptions, context: CommandConte
         await writeWhole(temporary, content);
         await writeOffline([`--snapshot=${temporary}`], options, context);
       });
-    else if (file === undefined) await pipeline(content, context.stdout, { end: false });
     else await writeWhole(file, content);
   } finally {
     await dispatcher.destroy();

@@ -1,6 +1,13 @@
 import { once } from 'node:events';
 import { connect, type NetConnectOpts } from 'node:net';
-import { findCondition, parseTime, wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
+import {
+  findCondition,
+  parseTime,
+  wellKnownTaints,
+  type Node as NodeObject,
+  type PersistentVolume,
+  type Stored,
+} from '@naru/api';
 import {
   clientTlsOptions,
   messageOf,
@@ -117,6 +124,10 @@ export class HealthProbe implements AsyncDisposable {
   /** @throws Error if the API server does not answer */
   async listNodes(): Promise<readonly Stored<NodeObject>[]> {
     return (JSON.parse(await this.#get('nodes')) as { readonly items: readonly Stored<NodeObject>[] }).items;
+  }
+
+  async listVolumes(): Promise<readonly PersistentVolume[]> {
+    return (JSON.parse(await this.#get('persistentvolumes')) as { readonly items: readonly PersistentVolume[] }).items;
   }
 
   /** Why the API server cannot reach a node's kubelet; undefined if it can. */

@@ -132,12 +132,13 @@ export class Encryption {
   }
 }
 
-/** Whether a server with this configuration, or without one, can read a stored value. */
-export function isReadable(encryption: Encryption | undefined, key: string, value: Buffer): boolean {
+/** A stored value as a server with this configuration, or without one, reads it; undefined if it cannot. */
+export function plaintextOf(encryption: Encryption | undefined, key: string, value: Buffer): Buffer | undefined {
   try {
-    return !isEncrypted(encryption?.open(key, value) ?? value);
+    const plain = encryption?.open(key, value) ?? value;
+    return isEncrypted(plain) ? undefined : plain;
   } catch {
-    return false;
+    return undefined;
   }
 }
 

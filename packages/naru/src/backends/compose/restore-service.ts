@@ -5,11 +5,12 @@ import { pipeline } from 'node:stream/promises';
 import { isArchive, readArchive, type Configuration } from '../../backups/backup-archive.ts';
 import { differingKeys, installKeys, otherClusterError, readKeys } from '../../backups/cluster-keys.ts';
 import { takeFullBackup } from '../../backups/full-backup.ts';
+import { takePlainBackup } from '../../backups/plain-backup.ts';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import type { Topology } from '../../spec/topology.ts';
-import { KEPT, restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
-import { takeBackup, withTemporaryFile } from '../../store/take-backup.ts';
+import { restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
+import { withTemporaryFile } from '../../store/take-backup.ts';
 import { acceptsConnections } from '../../supervisor/health.ts';
 import type { BackupRequest, RestoreRequest } from '../backend.ts';
 
@@ -27,7 +28,7 @@ export async function runBackup(
   context: CommandContext,
 ): Promise<number> {
   const stopped = { dataDirs: topology.members.map(volumeOf) };
-  await (isFull ? takeFullBackup : takeBackup)({ topology, file: undefined, stopped, forEtcd }, context);
+  await (isFull ? takeFullBackup : takePlainBackup)({ topology, file: undefined, stopped, forEtcd }, context);
   return 0;
 }
 
@@ -52,22 +53,23 @@ export async function runRestore(
   for (const { name, clientUrl } of topology.members)
     if (await acceptsConnections({ host: name, port: Number(new URL(clientUrl).port) }))
       throw new RefusedError(`${name} is running; stop the cluster with \`docker compose down\` first`);
-  await withTemporaryFile(context, async (snapshot) => {
+  const kept = await withTemporaryFile(context, async (snapshot) => {
     const input = `${snapshot}.input`;
     await pipeline(context.stdin(), createWriteStream(input, { mode: 0o600 }));
     if (!(await isArchive(input))) return await restoreMembers({ file: input, topology, pathsOf, flags }, context);
     const backup = await readArchive(input, snapshot);
     await checkKeys(topology, backup);
     const finish = async (): Promise<void> => await installKeys(topology.pki, backup.keys);
-    await restoreMembers({ file: snapshot, topology, pathsOf, flags, finish }, context);
+    const suffix = await restoreMembers({ file: snapshot, topology, pathsOf, flags, finish }, context);
     if (backup.volumes !== undefined) context.remark("warning: the backup's volumes were not restored");
     if (backup.options !== undefined)
       context.remark(
         "warning: the backup's options and the files that they name were not restored; set them with FLAGS",
       );
+    return suffix;
   });
   context.print(
-    `restored; the previous data is in member.${KEPT} in each member's volume. Start the cluster with \`docker compose up\`.`,
+    `restored; the previous data is in member.${kept} in each member's volume. Start the cluster with \`docker compose up\`.`,
   );
   return 0;
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { findOfFamily, splitDualStack } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { formatFlags } from '../../base/command-line.ts';
+import { RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { superviseInBackground } from '../../daemon/background.ts';
 import { superviseNode, waitsOutOutage } from '../../daemon/node-daemon.ts';
@@ -19,31 +20,31 @@ import {
   type HostRuntimeChoice,
 } from '../../host/remote-runtime/runtime-checks.ts';
 import { joinControlPlane } from '../../membership/control-plane/join-control-plane.ts';
+import { endMembership, isFormerMember } from '../../membership/control-plane/rejoin.ts';
 import { awaitMembership } from '../../membership/control-plane/survival.ts';
-import { caCertHash, discover } from '../../membership/joining/discovery.ts';
+import { discover, trustsCa } from '../../membership/joining/discovery.ts';
 import { checkIdentityFiles } from '../../membership/joining/identity-check.ts';
 import { NodeClient } from '../../membership/joining/node-client.ts';
 import { NodeProbe } from '../../membership/joining/node-probe.ts';
 import { awaitServer } from '../../membership/joining/server-outage.ts';
 import { knownServers, ServerTracker } from '../../membership/joining/server-tracker.ts';
 import { addressOf, describeRouter, sourceAddressFor } from '../../membership/joining/source-address.ts';
-import { readPem } from '../../pki/pem-files.ts';
 import { files } from '../../spec/data-dir-layout.ts';
-import { mergeExtraConfig } from '../../spec/extra-config.ts';
+import { isForControlPlane, mergeExtraConfig } from '../../spec/extra-config.ts';
 import { nodeIpsOf, runDirOf } from '../../spec/host-node.ts';
 import { describeJoinedNode, type JoinOptions } from '../../spec/joined-node.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
 import { isForNodes, joinRows, withoutDefaults } from '../../spec/option-rows.ts';
-import type { ClusterOptions } from '../../spec/options.ts';
+import type { ClusterOptions, RowOptions } from '../../spec/options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
-import { readJoinOptions, resolveOptions, saveJoinOptions } from '../../state/saved-options.ts';
-import { createDiskVolumes } from '../../state/volume-directories.ts';
+import { lastGoodOptions, readJoinOptions, resolveOptions, saveJoinOptions } from '../../state/saved-options.ts';
+import { changeDiskVolumes } from '../../state/volume-directories.ts';
 import { lockDataDir, lockStopped } from '../../supervisor/data-dir-lock.ts';
 import type { JoinRequest } from '../backend.ts';
 import { clearForStart, commitOptions, isTakingOver, reportRunning } from './start.ts';
 import { up } from './up.ts';
 
-const nodeNameOf = ({ nodeName }: JoinRequest, before?: JoinOptions): string =>
+const nodeNameOf = ({ nodeName }: JoinRequest, before?: { readonly nodeName: string | undefined }): string =>
   (nodeName ?? before?.nodeName ?? hostname()).toLowerCase();
 
 /** The source address of the route to the first known API server that has one; otherwise the node's previous address. */
@@ -94,14 +95,14 @@ const withChosen = (before: JoinOptions, { chosen, rowOptions }: JoinRequest): J
 /** @returns the host's runtime, if the node uses one @throws UsageError */
 function chooseRuntime(
   request: JoinRequest,
-  before: JoinOptions | undefined,
+  before: Pick<JoinOptions, 'hostRuntime'> | undefined,
   context: CommandContext,
 ): HostRuntimeChoice | undefined {
   const choice = chooseHostRuntime(request.hostRuntime, before?.hostRuntime);
   if (choice === undefined) requireContainers(context.env, '`naru join`');
   else if (before !== undefined && before.hostRuntime === undefined)
     throw new UsageError(
-      `--container-runtime-endpoint: the node in ${context.dataDir} has its own containerd; run \`naru reset\`, then join again`,
+      `--container-runtime-endpoint: the node in ${context.dataDir} has its own containerd, which is fixed when it first joins; choose another --data-dir`,
     );
   return choice;
 }
@@ -149,16 +150,19 @@ async function joinAsNode(
       throw new UsageError(
         `--${row.flag} requires --control-plane: other machines run no ${row.passTo?.split('.')[0]}`,
       );
-  if (
-    before !== undefined &&
-    server !== undefined &&
-    ![before.server, ...(await knownServers(dataDir))].includes(server)
-  )
+  const isMoving =
+    before !== undefined && server !== undefined && ![before.server, ...(await knownServers(dataDir))].includes(server);
+  // At a known address, another CA means that the cluster's has been replaced.
+  if (isMoving && request.caHash !== undefined && (await trustsCa(dataDir, request.caHash)) === false)
     throw new UsageError(
-      `--data-dir: the node in ${dataDir} has already joined ${before.server}; run \`naru reset\` before joining another cluster`,
+      `--ca-hash: the node in ${dataDir} belongs to the cluster at ${before.server}, which has another CA; to join this cluster instead, choose another --data-dir`,
     );
   const choice = chooseRuntime(request, before, context);
   await using lock = await lockDataDir(dataDir);
+  if (lock === undefined && isMoving)
+    throw new RefusedError(
+      `the node is running, and uses ${before.server}; stop it with \`naru down\`, and join again`,
+    );
   if (lock === undefined)
     return await reportRunning(
       'node',
@@ -191,35 +195,62 @@ async function joinAsNode(
   return 0;
 }
 
-/** Writes the data directory of a new control-plane machine. */
-async function enterControlPlane(request: JoinRequest, context: CommandContext): Promise<void> {
+/**
+ * Writes the data directory of a control-plane machine.
+ * @param before set if the machine joins again. It keeps its name, and the options of its node
+ */
+async function enterControlPlane(
+  request: JoinRequest,
+  before: ClusterOptions | undefined,
+  context: CommandContext,
+): Promise<void> {
   const { server = '', token, caHash, certificateKey } = request;
-  const { labels = [], extraConfig, nodeIp, nodeIpv6, registries } = request.chosen;
+  const { labels = before?.machine?.labels ?? [], extraConfig, nodeIp, nodeIpv6, registries } = request.chosen;
   const { dataDir } = context;
   if (token === undefined || caHash === undefined || certificateKey === undefined)
     throw new UsageError('required flags: --token, --ca-hash and --certificate-key');
-  const choice = chooseRuntime(request, undefined, context);
+  const choice = chooseRuntime(request, before, context);
   await using _lock = await lockStopped(dataDir);
-  const name = nodeNameOf(request);
+  const name = nodeNameOf(request, { nodeName: before?.machine?.name });
   refuseOtherOwner({ runDir: runDirOf(name), dataDir });
   await awaitServer(server, request.timeoutMs, context);
   const machine = { name, address: nodeIp ?? (await sourceAddressFor(await addressOf(server))), labels };
   requireChosenIpv6(nodeIpv6, ipv6Beside(machine.address, nodeIpv6), machine.address);
   const hostRuntime = choice && (await checkHostRuntime(choice, runDirOf(name), context));
-  await createDiskVolumes(request.rowOptions);
+  const saved = joinRows.filter(isForNodes).map(({ option }) => [option, before?.[option]] as const);
+  const rowOptions: RowOptions = {
+    ...Object.fromEntries(saved.filter(([, value]) => value !== undefined)),
+    ...request.rowOptions,
+  };
+  await changeDiskVolumes(before, rowOptions);
   await joinControlPlane({
     dataDir,
     server,
     token,
     caHash,
     certificateKey,
-    rowOptions: request.rowOptions,
-    extraConfig,
+    rowOptions,
+    extraConfig: mergeExtraConfig(
+      before?.extraConfig?.filter((each) => !isForControlPlane(each)),
+      extraConfig,
+    ),
     machine,
     listenIpv6: nodeIpv6,
     registries,
     hostRuntime,
+    backupDir: before?.backups?.dir,
+    prepare: before && (async () => await endMembership(context)),
   });
+}
+
+/** The options of a machine that the request joins to its own cluster again; undefined if it is a member, or of another cluster. */
+async function formerOptions(
+  { server, controlPlane, caHash }: JoinRequest,
+  dataDir: string,
+): Promise<ClusterOptions | undefined> {
+  if (server === undefined || !controlPlane || (await trustsCa(dataDir, caHash)) !== true) return undefined;
+  const options = await lastGoodOptions(dataDir);
+  return options !== undefined && (await isFormerMember(options, server)) ? options : undefined;
 }
 
 /** The flags that also apply to a control-plane machine that has already joined. */
@@ -228,11 +259,10 @@ const startFlags = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
 /** Whether the request names the cluster and the machine that the data directory already has. */
 async function isSameJoin(request: JoinRequest, { dataDir, machine }: ClusterOptions): Promise<boolean> {
   const { caHash, controlPlane, nodeName, chosen } = request;
-  const ca = await readPem(join(dataDir, files.pki, 'ca.crt'));
   const isSameMachine =
     (nodeName?.toLowerCase() ?? machine?.name) === machine?.name &&
     (chosen.nodeIp ?? machine?.address) === machine?.address;
-  return controlPlane && isSameMachine && ca !== undefined && caHash === caCertHash(ca);
+  return controlPlane && isSameMachine && (await trustsCa(dataDir, caHash)) === true;
 }
 
 /** @throws UsageError unless the command starts a control-plane machine that has joined, or repeats its join */
@@ -242,8 +272,7 @@ async function checkRestart(request: JoinRequest, { dataDir, line, print }: Comm
   if (machine === undefined || (options.hostNode === true && options.machines === undefined))
     throw new UsageError(`--data-dir: ${dataDir} already contains a cluster; choose another directory`);
   if (request.server === undefined && formatFlags(line.flags, startFlags).length === 0) return;
-  // After a restore, the machine has a control plane of its own.
-  if (options.machines === undefined || !(await isSameJoin(request, options)))
+  if (!(await isSameJoin(request, options)))
     throw new UsageError(
       `${machine.name} has already joined the control plane; start it, and change its options, with \`naru up\``,
     );
@@ -255,9 +284,14 @@ export async function joinMachine(request: JoinRequest, context: CommandContext)
   const before = await readJoinOptions(dataDir);
   const isFirst = !existsSync(join(dataDir, files.cluster));
   if (request.controlPlane && before !== undefined)
-    throw new UsageError(`--control-plane: ${dataDir} holds a node that has joined; run \`naru reset\` first`);
+    throw new UsageError(
+      `--control-plane: ${dataDir} holds a worker. To change its role, delete it with \`naru reset\`, which keeps its volumes`,
+    );
   if (isFirst && !request.controlPlane) return await joinAsNode(request, before, context);
-  await (isFirst ? enterControlPlane : checkRestart)(request, context);
+  const former = isFirst ? undefined : await formerOptions(request, dataDir);
+  await (isFirst || former !== undefined
+    ? enterControlPlane(request, former, context)
+    : checkRestart(request, context));
   const status = await up({ ...request, chosen: {}, hostRuntime: {}, existing: true }, context);
   if (status === 0 && request.server !== undefined && request.detach)
     for (const line of await awaitMembership(dataDir, context.signal)) context.print(line);

@@ -22,6 +22,7 @@ import { files, startCommands } from '../../spec/data-dir-layout.ts';
 import { describeJoinedNode, type JoinedNode } from '../../spec/joined-node.ts';
 import { backupSettings } from '../../spec/options.ts';
 import type { Topology } from '../../spec/topology.ts';
+import { claimsWithoutData, describeLostClaims } from '../../state/claims.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
 import { readNodeRemovals } from '../../state/node-removals.ts';
 import { kindOf, lastGoodOptions, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
@@ -141,9 +142,11 @@ export async function status(context: CommandContext): Promise<boolean> {
   if (topology === undefined || probe === undefined) return isSound;
   // Without a leader, every API server fails for that reason.
   const hasLeader = leaderOf(statuses) !== undefined;
-  const [unready, ofNodes, memoryUse] = await Promise.all([
+  const [unready, ofNodes, volumes, memoryUse] = await Promise.all([
     hasLeader ? describeUnreadyServers(topology, processes) : [],
     hasLeader ? describeNodes(topology, probe) : [],
+    // A failure of the API is reported with the nodes.
+    hasLeader ? probe.listVolumes().catch(() => []) : [],
     readMemoryUse(topology, probe),
   ]);
   const faults = [
@@ -151,6 +154,7 @@ export async function status(context: CommandContext): Promise<boolean> {
     ...storeAdvice(topology, { ...survey, members: state?.members }, context),
     ...unready.filter((line) => !causes.some((each) => each.startsWith(line))),
     ...ofNodes,
+    ...describeLostClaims(claimsWithoutData(volumes, topology).lost),
   ];
   for (const line of faults) remark(line);
   if (memoryUse !== undefined) remark(describeMemoryUse(memoryUse));
@@ -164,9 +168,11 @@ export async function status(context: CommandContext): Promise<boolean> {
   for (const text of [...unsaid.map((each) => `warning: ${each.text}`), ...survival])
     remark(withCommands(text, context));
   for (const text of await describeIngress(topology, probe)) remark(text);
-  for (const text of describeBackups(await readBackupRecord(dataDir), backupSettings(topology.options), Date.now()))
-    remark(text);
+  const [backups, schedule] = [await readBackupRecord(dataDir), backupSettings(topology.options)];
+  for (const text of describeBackups(backups, schedule, Date.now())) remark(text);
   remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
   const lacksServer = survival.some(isUnreadyMachine);
-  return isSound && hasLeader && faults.length === 0 && memoryUse?.state !== 'full' && !disagree && !lacksServer;
+  const lacksBackup = schedule.intervalMs !== 0 && backups?.lastFailure !== undefined;
+  const hasFault = faults.length > 0 || memoryUse?.state === 'full' || disagree || lacksServer || lacksBackup;
+  return isSound && hasLeader && !hasFault;
 }

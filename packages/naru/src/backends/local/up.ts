@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { markBackupDir } from '../../backups/rotate-backups.ts';
 import { unsupportedSystem } from '../../base/installation.ts';
 import { launcherSettings } from '../../base/launcher-settings.ts';
 import { withCommands, type CommandContext } from '../../base/terminal.ts';
@@ -173,6 +174,8 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
     if (request.force !== true) await refuseUnreadableData(topology, before.extraConfig ?? [], context);
   };
   const save = async (): Promise<void> => {
+    const backupDir = options.backups?.dir;
+    if (backupDir !== undefined && backupDir !== before?.backups?.dir) await markBackupDir(backupDir);
     await recordDroppedNodes(previous, topology);
     await saveOptions(topology.options);
   };

@@ -1,6 +1,7 @@
 /** The methods that local and Compose clusters share, because both are reached from this process. */
 import { createLogger, UsageError } from '@naru/component';
 import { takeFullBackup } from '../../backups/full-backup.ts';
+import { takePlainBackup } from '../../backups/plain-backup.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { dashboardLine } from '../../daemon/dashboard/host-dashboard.ts';
@@ -8,7 +9,7 @@ import { followCluster } from '../../daemon/follow-cluster.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { ensureClusterPki, keepRenewed } from '../../pki/cluster-pki.ts';
 import type { Topology } from '../../spec/topology.ts';
-import { printSize, takeBackup, type SnapshotOptions } from '../../store/take-backup.ts';
+import { printSize, type SnapshotOptions } from '../../store/take-backup.ts';
 import type { Backend } from '../backend.ts';
 import { manageMembers } from './members.ts';
 import { printLeader } from './store-state.ts';
@@ -54,7 +55,7 @@ export function commonMethods(
       if (hasVolumes === true && cluster.place.kind === 'compose')
         throw new UsageError('--volumes: under Compose, only the nodes have their volumes');
       const options = { topology: cluster, file, stopped: stopped(cluster), forEtcd };
-      await (isFull ? takeFullBackup({ ...options, hasVolumes }, context) : takeBackup(options, context));
+      await (isFull ? takeFullBackup({ ...options, hasVolumes }, context) : takePlainBackup(options, context));
       if (file !== undefined) await printSize(file, context);
     },
     listTokens: async () => await listTokens(context),

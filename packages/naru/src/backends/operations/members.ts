@@ -120,7 +120,7 @@ async function remove(
   print(`removed ${listNames(names)}`);
   for (const { name } of gone)
     print(
-      `${name} is no longer a control-plane machine. If it still runs, run \`naru reset\` on it; then delete its nodes with kubectl.`,
+      `${name} is no longer a control-plane machine. If it still runs, it now stops. Delete its nodes with kubectl.`,
     );
   return 0;
 }

@@ -25,6 +25,6 @@ export function checkMachine({ dataDir, machine, machines, hostNode }: ClusterOp
       `the control plane knows this machine as ${address}, but the host no longer has that address. ` +
         (machines?.others.length === 0
           ? 'Give it back, or run `naru backup cluster.db` and `naru restore cluster.db` to move the cluster'
-          : 'Give it back, or remove the machine with `naru member remove NAME --data-dir DIR` on another one, reset it and join it again'),
+          : 'Give it back, or remove the machine with `naru member remove NAME --data-dir DIR` on another one, and join it again with a new token'),
     );
 }

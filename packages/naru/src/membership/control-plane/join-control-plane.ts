@@ -1,4 +1,4 @@
-/** The first run of `naru join --control-plane`: fetches the cluster's keys, lists this machine, and writes its data directory. */
+/** A `naru join --control-plane` of a machine that is no member: fetches the cluster's keys, lists this machine, and writes its data directory. */
 import { join } from 'node:path';
 import { isStatusError, nodes, secrets } from '@naru/api';
 import { RestClient } from '@naru/client';
@@ -21,7 +21,7 @@ import { describeCluster } from '../../spec/topology.ts';
 import { saveAgreement } from '../../state/agreement-file.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { saveMachineList, saveOptions } from '../../state/saved-options.ts';
-import { StoreRecord } from '../../store/store-record.ts';
+import { resetRecord } from '../../store/store-record.ts';
 import { TOKEN_NAMESPACE, type ClusterSettings } from '../joining/cluster-objects.ts';
 import { fetchClusterCa, fetchSettings } from '../joining/discovery.ts';
 import {
@@ -42,6 +42,10 @@ export interface ControlPlaneJoin extends Pick<
   ClusterOptions,
   'listenIpv6' | 'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig'
 > {
+  /** This machine's own --backup-dir. */
+  readonly backupDir?: string | undefined;
+  /** Called once the cluster has accepted the machine, before it is listed. */
+  readonly prepare?: (() => Promise<void>) | undefined;
   readonly rowOptions: RowOptions;
   readonly server: string;
   readonly token: string;
@@ -66,7 +70,7 @@ async function fetchInvitation(request: ControlPlaneJoin): Promise<readonly [Inv
 }
 
 async function optionsOf(
-  { dataDir, machine, listenIpv6, registries, hostRuntime, extraConfig, rowOptions }: ControlPlaneJoin,
+  { dataDir, machine, listenIpv6, registries, hostRuntime, extraConfig, rowOptions, backupDir }: ControlPlaneJoin,
   invitation: Invitation,
   settings: ClusterSettings,
 ): Promise<ClusterOptions> {
@@ -84,6 +88,7 @@ async function optionsOf(
     listen: machine.address,
     listenIpv6: invitation.options.ipFamily === undefined ? undefined : listenIpv6,
     etcd: servers && { servers, ca: pathOf(etcdFiles.ca), cert: pathOf(etcdFiles.cert), key: pathOf(etcdFiles.key) },
+    ...(backupDir !== undefined && { backups: { ...invitation.options.backups, dir: backupDir } }),
     registries: { ...settings.registries, ...registries },
     extraConfig: await inheritExtraConfig(invitation, extraConfig),
     machine: { ...machine, nodeGateway: settings.network.nodeGateway },
@@ -92,7 +97,7 @@ async function optionsOf(
 
 /** Adds this machine to the list, with a certificate from the CA that it now has. @throws RefusedError */
 async function register(
-  { server, machine: { name, address } }: ControlPlaneJoin,
+  { server, machine: { name, address }, prepare }: ControlPlaneJoin,
   options: ClusterOptions,
   keys: Invitation['files'],
 ): Promise<readonly [MachineList, ListMark]> {
@@ -109,6 +114,8 @@ async function register(
   const joining = { name, address, server: `https://${address}:${describeCluster(options).apiserverPort}` };
   const port = initialMembers(options)[0]?.port;
   const registry = new MachineRegistry(client);
+  withJoined((await registry.read()) ?? [], joining, port);
+  await prepare?.();
   const all = await registry.update((machines) => withJoined(machines, joining, port));
   const self = all.find((each) => each.address === address) ?? { ...joining, members: [] };
   return [{ self, others: all.filter((each) => each !== self) }, registry.markOf(all)];
@@ -135,7 +142,7 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
     if (text !== undefined) await (name.endsWith('.key') ? writePrivate : writePublic)(join(topology.pki, name), text);
   }
   // The member then never bootstraps a store of its own.
-  if (options.etcd === undefined) await new StoreRecord(topology).setState('existing');
+  if (options.etcd === undefined) await resetRecord(describeCluster({ ...options, machines }));
   await saveMachineList(dataDir, machines);
   await saveAgreement(dataDir, { list, served: [] });
   // Last, so that an interrupted join can be repeated.

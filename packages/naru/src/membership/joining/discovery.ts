@@ -1,10 +1,22 @@
 /** Token-based discovery: a joining node fetches the cluster CA, the network settings and the kube-proxy token. */
 import { createHash, X509Certificate } from 'node:crypto';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { configMaps, isStatusError, secrets, type ConfigMap } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { newKubeconfig, UsageError, writeDurably, type Kubeconfig } from '@naru/component';
+import {
+  certificateIn,
+  encodePem,
+  newKubeconfig,
+  pemBlocks,
+  UsageError,
+  writeDurably,
+  type Kubeconfig,
+} from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
+import { removeTree } from '@naru/node';
+import { readPem } from '../../pki/pem-files.ts';
+import { files } from '../../spec/data-dir-layout.ts';
 import { identityFiles } from '../../spec/joined-node.ts';
 import { CREDENTIALS, decodeSettings, INFO, NETWORK, PROXY_TOKEN, type ClusterSettings } from './cluster-objects.ts';
 
@@ -45,7 +57,8 @@ const kubeconfigOf = (server: string, ca: string, token: string): string =>
   `${JSON.stringify(newKubeconfig({ cluster: 'naru', user: 'node' }, { server, tls: { ca }, token }), undefined, 2)}\n`;
 
 /**
- * Writes the CA and the kubeconfigs for the kubelet and kube-proxy.
+ * Writes the CA and the kubeconfigs for the kubelet and kube-proxy. The kubelet then requests new certificates, because those of an
+ * earlier join may be for another address or CA.
  * @returns the cluster's network settings
  * @throws UsageError if the server is unreachable, or the CA hash or token is wrong
  */
@@ -64,10 +77,19 @@ export async function discover(request: JoinRequest, dataDir: string): Promise<C
   const write = async (file: string, text: string): Promise<void> => {
     await writeDurably(join(dataDir, file), text, { mode: 0o600 });
   };
+  for (const file of [identityFiles.kubelet, files.apiServers]) await rm(join(dataDir, file), { force: true });
+  await removeTree(join(dataDir, 'node', 'pki'));
   await write(identityFiles.authority, ca);
   await write(identityFiles.bootstrap, kubeconfigOf(server, ca, token));
   await write(identityFiles.kubeProxy, kubeconfigOf(server, ca, proxyToken));
   return settings;
+}
+
+/** Whether the data directory trusts the CA with this hash; undefined if its CA file is missing or damaged. */
+export async function trustsCa(dataDir: string, caHash: string | undefined): Promise<boolean | undefined> {
+  const text = (await readPem(join(dataDir, identityFiles.authority))) ?? '';
+  const certificates = pemBlocks(text).filter(({ bytes }) => certificateIn(bytes) !== undefined);
+  return certificates.length === 0 ? undefined : certificates.some((each) => caCertHash(encodePem(each)) === caHash);
 }
 
 /** The hash by which a joining node pins the cluster CA: `sha256:` and the digest of the public key, in kubeadm's format. */

@@ -1,0 +1,38 @@
+import { createWriteStream, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { runProgram } from '@naru/testkit';
+import t from '@naru/testkit/tap';
+import { ensureSetfacl } from '../../../../scripts/programs.ts';
+import { encodeArchive } from '../../src/backups/backup-archive.ts';
+import { findVolumes, restoreVolumes } from '../../src/backups/volume-backup.ts';
+import type { CommandContext } from '../../src/base/terminal.ts';
+import { defaultOptions } from '../../src/spec/options.ts';
+
+await ensureSetfacl();
+
+await t.test("a volume's ACLs are backed up by number, so they do not depend on a machine's user names", async (t) => {
+  const dataDir = t.testdir({ snapshot: 'store' });
+  const [volume, file] = [join(dataDir, 'node-1', 'local-volumes', 'pvc-a'), join(dataDir, 'backup.tar')];
+  const { uid, username } = userInfo();
+  mkdirSync(join(volume, 'directory'), { recursive: true });
+  for (const name of ['shared', 'directory/plain']) writeFileSync(join(volume, name), '');
+  await runProgram('setfacl', [`--modify=u:${uid}:rw`, join(volume, 'shared')]);
+  await runProgram('setfacl', [`--modify=d:u:${uid}:rx`, join(volume, 'directory')]);
+  const acls = async (): Promise<string> =>
+    (await runProgram('getfacl', ['--numeric', 'shared', 'directory', 'directory/plain'], { cwd: volume })).stdout;
+  const before = await acls();
+
+  const options = { ...defaultOptions, dataDir };
+  const context = { print: (_: string): void => undefined, env: process.env } as CommandContext;
+  const configuration = { options: undefined, keys: new Map(), files: [] };
+  await pipeline(
+    encodeArchive(configuration, join(dataDir, 'snapshot'), findVolumes(options, context)),
+    createWriteStream(file),
+  );
+  t.notOk(readFileSync(file).includes(`user:${username}:`));
+  renameSync(volume, `${volume}.old`);
+  await restoreVolumes(file, options, context);
+  t.equal(await acls(), before);
+});
