@@ -223,12 +223,7 @@ await t.test('a cluster that was killed is reset from its moved directory, and n
     await using _busy = await open(join(moved, 'node-1/pods/uid/volumes/csi/mount/file'));
     await t.rejects(naruIn(moved, 'reset'), { code: 1, stderr: /^(?!.*\n +at ).*naru: reset is incomplete: /su });
   }
-  t.strictSame(await leftByReset(moved), [
-    'containerd-1/',
-    'kv-2/',
-    'node-1/local-volumes/own/ (mount point)',
-    'own/ (mount point)',
-  ]);
+  t.strictSame(await leftByReset(moved), ['containerd-1/', 'kv-2/', 'node-1/local-volumes/', 'own/ (mount point)']);
   for (const path of [disk, join(moved, 'own')]) t.strictSame(await readdir(path), ['file']);
   t.ok(podNamespace !== undefined && !(await readdir('/run/netns')).includes(podNamespace));
   t.strictSame(await footprint(), [routesBefore]);

@@ -256,8 +256,14 @@ await t.test(
   },
 );
 
-await t.test('reset deletes everything, including the files of subordinate IDs', async (t) => {
-  t.not(await host.runAsRoot('find', dataDir, '-uid', `+${host.uid}`, '-print', '-quit'), '');
-  t.equal(await naru('reset'), `deleted ${dataDir}\n`);
+await t.test('reset deletes the files of subordinate IDs, and those in a volume with --volumes', async (t) => {
+  const owner = await host.runAsRoot('find', dataDir, '-uid', `+${host.uid}`, '-printf', '%U', '-quit');
+  t.match(owner, /^\d+$/u);
+  const volumes = join(dataDir, 'node-1', 'local-volumes');
+  const script =
+    'install -d -o "$1" -g "$1" "$0"; install -d -o "$2" -g "$2" -m 700 "$0/pvc-a"; touch "$0/pvc-a/file"; chown "$2:$2" "$0/pvc-a/file"';
+  await host.runAsRoot('sh', '-ec', script, volumes, String(host.uid), owner);
+  t.match(await naru('reset'), /^deleted the cluster in .*\nkept these volumes.*\n.*pvc-a\n/u);
+  t.equal(await naru('reset', '--volumes'), `deleted ${dataDir}\n`);
   t.notOk(existsSync(dataDir));
 });

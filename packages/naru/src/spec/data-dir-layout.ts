@@ -88,6 +88,7 @@ export type DataDirKind = keyof typeof layouts;
 /** Hides naru's files from Git. It names them, because the directory may also hold files that the user wants to commit. */
 export const GITIGNORE = `# Written by naru. These files hold a cluster's keys and data.
 /.gitignore
+*.key
 /*.kubeconfig*
 /admin.pem*
 /agreement.json*

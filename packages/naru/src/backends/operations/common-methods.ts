@@ -9,6 +9,7 @@ import { followCluster } from '../../daemon/follow-cluster.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { ensureClusterPki, keepRenewed } from '../../pki/cluster-pki.ts';
 import type { Topology } from '../../spec/topology.ts';
+import { hideFromGit } from '../../state/data-dir.ts';
 import { printSize, type SnapshotOptions } from '../../store/take-backup.ts';
 import type { Backend } from '../backend.ts';
 import { manageMembers } from './members.ts';
@@ -62,6 +63,7 @@ export function commonMethods(
     deleteToken: async (token) => await deleteToken(token, context),
     async pki(options, { keepsRenewed }) {
       await ensureClusterPki(options);
+      await hideFromGit(dataDir);
       const expiry = await earliestExpiry(dataDir, dataDir);
       print(`certificates and kubeconfigs are in ${dataDir}; earliest certificate expiry: ${expiry}`);
       if (keepsRenewed) await keepRenewed(options, { logger: createLogger({ name: 'naru', level: 'warn' }), signal });

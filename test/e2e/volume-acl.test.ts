@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { runProgram } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { ensureSetfacl } from '../../../../scripts/programs.ts';
-import { encodeArchive } from '../../src/backups/backup-archive.ts';
-import { findVolumes, restoreVolumes } from '../../src/backups/volume-backup.ts';
-import type { CommandContext } from '../../src/base/terminal.ts';
-import { defaultOptions } from '../../src/spec/options.ts';
+import { ensureSetfacl } from '../../scripts/programs.ts';
+import { encodeArchive } from '../../packages/naru/src/backups/backup-archive.ts';
+import { findVolumes, restoreVolumes } from '../../packages/naru/src/backups/volume-backup.ts';
+import type { CommandContext } from '../../packages/naru/src/base/terminal.ts';
+import { defaultOptions } from '../../packages/naru/src/spec/options.ts';
 
 await ensureSetfacl();
 
@@ -25,7 +25,7 @@ await t.test("a volume's ACLs are backed up by number, so they do not depend on 
   const before = await acls();
 
   const options = { ...defaultOptions, dataDir };
-  const context = { print: (_: string): void => undefined, env: process.env } as CommandContext;
+  const context = { print: (line: string) => t.comment(line), env: process.env } as CommandContext;
   const configuration = { options: undefined, keys: new Map(), files: [] };
   await pipeline(
     encodeArchive(configuration, join(dataDir, 'snapshot'), findVolumes(options, context)),
