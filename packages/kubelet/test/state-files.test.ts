@@ -16,6 +16,7 @@ import { join } from 'node:path';
 import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { loadKubeconfig } from '@naru/client';
+import { silentLogger } from '@naru/component';
 import { eventually, selfSignedCertificate as newCertificate, testEnvironment } from '@naru/testkit';
 import { bootstrapIdentity } from '../src/certificate/bootstrap.ts';
 import { CertificateStore, isKeyPair } from '../src/certificate/certificate-store.ts';
@@ -172,7 +173,7 @@ await t.test('a log whose progress record is lost keeps the entries of deleted s
   const logPath = join(dir, '0.log');
   const files = { progress: '', '0.log': '2026-01-01T00:00:00Z stdout F old\n', 'stdout.3': 'new\n' };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
-  const pump = new LogPump({ dir, logPath });
+  const pump = new LogPump({ dir, logPath, logger: silentLogger() });
   pump.pump();
   pump.close();
   t.match(readFileSync(logPath, 'utf8'), /F old\n\S+ stdout F new\n$/u);

@@ -26,7 +26,6 @@ export interface LogEntry {
 /** Longer lines are split into several entries, as containerd does by default. */
 export const LOG_LINE_BYTES_MAX = 16 * 1024;
 
-const LF = 0x0a;
 const SPACE = 0x20;
 const OPENING_BRACE = 0x7b;
 
@@ -43,29 +42,29 @@ function formatLogTime(timeMs: number): string {
 export function encodeLogEntries(
   chunk: Buffer,
   options: { readonly timeMs: number; readonly stream: LogStream; readonly ending: 'open' | 'continued' | 'closed' },
-): { readonly entries: readonly Buffer[]; readonly used: number } {
+): { readonly entries: Buffer; readonly used: number } {
   const head = `${formatLogTime(options.timeMs)} ${options.stream} `;
-  const full = Buffer.from(`${head}F `);
-  const partial = Buffer.from(`${head}P `);
-  const lineFeed = Buffer.of(LF);
-  const entries: Buffer[] = [];
+  const [full, partial] = [`${head}F `, `${head}P `];
+  // latin1 keeps every byte, and for short lines strings are much faster than Buffers.
+  const text = chunk.toString('latin1');
+  let entries = '';
   let used = 0;
-  while (used < chunk.length) {
-    const end = chunk.indexOf(LF, used);
-    const lineEnd = end === -1 ? chunk.length : end;
+  while (used < text.length) {
+    const end = text.indexOf('\n', used);
+    const lineEnd = end === -1 ? text.length : end;
     if (lineEnd - used > LOG_LINE_BYTES_MAX) {
-      entries.push(partial, chunk.subarray(used, used + LOG_LINE_BYTES_MAX), lineFeed);
+      entries += `${partial}${text.slice(used, used + LOG_LINE_BYTES_MAX)}\n`;
       used += LOG_LINE_BYTES_MAX;
     } else if (end !== -1) {
-      entries.push(full, chunk.subarray(used, end + 1));
+      entries += full + text.slice(used, end + 1);
       used = end + 1;
     } else {
       if (options.ending === 'open') break;
-      entries.push(options.ending === 'closed' ? full : partial, chunk.subarray(used), lineFeed);
-      used = chunk.length;
+      entries += `${options.ending === 'closed' ? full : partial}${text.slice(used)}\n`;
+      used = text.length;
     }
   }
-  return { entries, used };
+  return { entries: Buffer.from(entries, 'latin1'), used };
 }
 
 /** Formats an entry's timestamp as upstream prints it: with nine fractional digits, and `Z` for UTC. Runtimes differ in both. */

@@ -1,8 +1,9 @@
-import { closeSync, constants, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs';
+import { closeSync, constants, openSync, readFileSync, readSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import type { LogStream } from '../../log/cri-log.ts';
+import { filledSegments, segmentPath, sizeOf, type SegmentReader } from './log-pump.ts';
 
 const READ_BYTES = 64 * 1024;
 /** The /proc cmdline of the process that keeps the stdin pipe open (see `shim.sh`). */
@@ -13,6 +14,10 @@ export interface AttachmentOptions {
   readonly dir: string;
   /** Whether stdin is closed when the first attached client disconnects. */
   readonly stdinOnce: boolean;
+  /** See `LogPump.readers`. */
+  readonly readers: Set<SegmentReader>;
+  /** Called when a reader no longer needs a segment. */
+  readonly advanced: () => void;
   /** Resolves when the directory changes, or after a short timeout. */
   readonly changed: () => Promise<void>;
   readonly isRunning: () => boolean;
@@ -49,39 +54,37 @@ export function endInput(dir: string): void {
 export async function* readOutput(
   stream: LogStream,
   signal: AbortSignal,
-  { dir, changed, isRunning }: AttachmentOptions,
+  { dir, readers, advanced, changed, isRunning }: AttachmentOptions,
 ): AsyncGenerator<Buffer> {
-  let segment = segments(dir, stream).at(-1) ?? 0;
-  const pathOf = (n: number): string => join(dir, `${stream}.${n}`);
-  let fd = openSegment(pathOf(segment));
-  let offset = fd === undefined ? 0 : (statSync(pathOf(segment), { throwIfNoEntry: false })?.size ?? 0);
+  const reader = { stream, segment: filledSegments(dir, stream).at(-1) ?? 0 };
+  let offset = sizeOf(segmentPath(dir, stream, reader.segment));
+  let fd: number | undefined;
+  readers.add(reader);
   try {
     while (!signal.aborted) {
-      // Checked before reading, so that output written just before the exit is not missed. The output ends only once the
-      // status shows the exit, which a client reads next.
+      // Both are checked before reading, so that the last output of the container or the segment is not missed. The output ends
+      // only once the status shows the exit, which a client reads next.
       const hasExited = !isRunning();
-      fd ??= openSegment(pathOf(segment));
+      const next = filledSegments(dir, stream).find((each) => each > reader.segment);
+      fd ??= openSegment(segmentPath(dir, stream, reader.segment));
       const buffer = Buffer.allocUnsafe(READ_BYTES);
       const length = fd === undefined ? 0 : readSync(fd, buffer, 0, READ_BYTES, offset);
       if (length > 0) {
         offset += length;
         yield buffer.subarray(0, length);
-        continue;
-      }
-      // A slow reader skips the segments that the log pump has already deleted.
-      const next = segments(dir, stream).find((each) => each > segment);
-      if (next !== undefined) {
+      } else if (next !== undefined) {
         if (fd !== undefined) closeSync(fd);
         fd = undefined;
-        segment = next;
+        reader.segment = next;
         offset = 0;
-        continue;
-      }
-      if (hasExited) return;
-      await changed();
+        advanced();
+      } else if (hasExited) return;
+      else await changed();
     }
   } finally {
     if (fd !== undefined) closeSync(fd);
+    readers.delete(reader);
+    advanced();
   }
 }
 
@@ -91,15 +94,4 @@ function openSegment(path: string): number | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** The numbers of a stream's non-empty output segments, in ascending order. */
-function segments(dir: string, stream: LogStream): number[] {
-  const numbers = readdirSync(dir).flatMap((name) => {
-    const match = /^(stdout|stderr)\.(\d+)$/u.exec(name);
-    if (match?.[1] !== stream) return [];
-    const size = statSync(join(dir, name), { throwIfNoEntry: false })?.size ?? 0;
-    return size > 0 ? [Number(match[2])] : [];
-  });
-  return numbers.sort((a, b) => a - b);
 }

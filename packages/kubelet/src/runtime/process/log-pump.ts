@@ -10,17 +10,31 @@ import {
   readSync,
   rmSync,
   statSync,
+  writeFileSync,
   writeSync,
-  writevSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import type { Logger } from '@naru/component';
 import { encodeLogEntries, type LogStream } from '../../log/cri-log.ts';
 
 /** The byte limit per call, so that a container with endless output cannot block the event loop. */
-const PUMP_BYTES_MAX = 256 * 1024;
+const PUMP_BYTES_MAX = 128 * 1024;
 const READ_BYTES = 64 * 1024;
+/**
+ * Beyond this backlog, a stream's oldest segments are dropped, as rotation would drop their entries. The shim stays far below it,
+ * but those of releases up to 0.5.0 have no backpressure, and outlive an upgrade.
+ */
+const BACKLOG_BYTES_MAX = 32 * 1024 * 1024;
 /** The progress record has a fixed size, so that a single write replaces it and a kill cannot tear it. */
 const RECORD_BYTES = 128;
+
+const streams = ['stdout', 'stderr'] as const;
+
+/** The place of an attached client in a stream. */
+export interface SegmentReader {
+  readonly stream: LogStream;
+  segment: number;
+}
 
 interface Position {
   segment: number;
@@ -31,18 +45,25 @@ interface LogPumpOptions {
   /** The container's state directory, where the shim writes `stdout.N` and `stderr.N`. */
   readonly dir: string;
   readonly logPath: string;
+  readonly logger: Logger;
 }
 
 /**
  * Moves a container's output from the shim's segment files to its CRI log. Entries get the segment's mtime as their timestamp,
- * which is accurate to within one call of `pump`, even for output written while the kubelet was down.
+ * which is accurate to within one call of `pump`, even for output written while the kubelet was down. The shim waits for
+ * the segments to be deleted, so a container cannot write faster than its log and its attached clients take the output.
  *
  * Invariant: each entry is logged exactly once, whenever the kubelet is killed. The progress record stores the log's length; on
  * recovery the log is truncated to it, and the rest is moved again.
  */
 export class LogPump {
+  /** A segment is kept until these have read it too. */
+  readonly readers = new Set<SegmentReader>();
   readonly #dir: string;
   readonly #logPath: string;
+  readonly #logger: Logger;
+  /** The oldest segment on disk. */
+  readonly #oldest: Record<LogStream, number> = { stdout: 0, stderr: 0 };
   readonly #positions: Record<LogStream, Position> = {
     stdout: { segment: 0, offset: 0 },
     stderr: { segment: 0, offset: 0 },
@@ -51,10 +72,12 @@ export class LogPump {
   #logFd: number | undefined;
   #logBytes = 0;
   #lastTimeMs = 0;
+  #hasDropped = false;
 
   constructor(options: LogPumpOptions) {
     this.#dir = options.dir;
     this.#logPath = options.logPath;
+    this.#logger = options.logger;
   }
 
   /**
@@ -65,17 +88,22 @@ export class LogPump {
     this.#open();
     // Checked before reading, so that output written just before the exit is not missed.
     const drained = existsSync(join(this.#dir, 'drained'));
-    const state = { bytes: 0 };
-    const entries: Buffer[] = [];
-    const finished: string[] = [];
-    const out = this.#pumpStream('stdout', { drained, state, entries, finished });
-    const err = this.#pumpStream('stderr', { drained, state, entries, finished });
-    if (state.bytes > 0 || finished.length > 0) {
-      this.#append(entries);
-      this.#writeRecord();
-      for (const path of finished) rmSync(path, { force: true });
+    let hasMore = false;
+    const before = this.#progress();
+    try {
+      for (const stream of streams) {
+        this.#limitBacklog(stream);
+        if (this.#pumpStream(stream, drained) === 'more') hasMore = true;
+      }
+    } finally {
+      // Output that the log cannot take, as on a full disk, is dropped, so that the container continues.
+      if (this.#progress() !== before) this.#writeRecord();
+      for (const stream of streams) {
+        const readers = [...this.readers].filter((each) => each.stream === stream);
+        this.#deleteBefore(stream, Math.min(...[this.#positions[stream], ...readers].map(({ segment }) => segment)));
+      }
     }
-    if (out === 'more' || err === 'more') return 'more';
+    if (hasMore) return 'more';
     return drained ? 'ended' : 'idle';
   }
 
@@ -94,46 +122,56 @@ export class LogPump {
     this.#recordFd = undefined;
   }
 
-  #pumpStream(
-    stream: LogStream,
-    call: { drained: boolean; state: { bytes: number }; entries: Buffer[]; finished: string[] },
-  ): 'more' | 'idle' {
+  #pumpStream(stream: LogStream, drained: boolean): 'more' | 'idle' {
     const position = this.#positions[stream];
-    for (;;) {
-      if (call.state.bytes >= PUMP_BYTES_MAX) return 'more';
-      const path = join(this.#dir, `${stream}.${position.segment}`);
-      const continued = isFilled(join(this.#dir, `${stream}.${position.segment + 1}`));
-      const chunk = readChunk(path, position.offset);
+    for (let bytes = 0; bytes < PUMP_BYTES_MAX;) {
+      const continued = sizeOf(segmentPath(this.#dir, stream, position.segment + 1)) > 0;
+      const chunk = readChunk(segmentPath(this.#dir, stream, position.segment), position.offset);
       if (chunk === undefined) return 'idle';
       const atEnd = chunk.bytes.length < READ_BYTES;
       this.#lastTimeMs = Math.max(this.#lastTimeMs, chunk.timeMs);
-      const ending = !atEnd ? 'open' : continued ? 'continued' : call.drained ? 'closed' : 'open';
+      const ending = !atEnd ? 'open' : continued ? 'continued' : drained ? 'closed' : 'open';
       const { entries, used } = encodeLogEntries(chunk.bytes, { timeMs: this.#lastTimeMs, stream, ending });
-      for (const entry of entries) call.entries.push(entry);
       position.offset += used;
-      call.state.bytes += used;
-      if (!atEnd) continue;
-      if (!continued) return 'idle';
-      call.finished.push(path);
-      position.segment++;
-      position.offset = 0;
+      bytes += used;
+      if (atEnd && continued) Object.assign(position, { segment: position.segment + 1, offset: 0 });
+      this.#append(entries);
+      if (atEnd && !continued) return 'idle';
     }
+    return 'more';
   }
 
-  #append(entries: readonly Buffer[]): void {
-    if (entries.length === 0) return;
-    const fd = this.#logFd;
-    if (fd === undefined) throw new Error('log pump: not open');
-    // writev takes at most IOV_MAX (1024) buffers. After a short write, the rest is written from one concatenated buffer.
-    for (let i = 0; i < entries.length; i += 1024) {
-      const vector = entries.slice(i, i + 1024);
-      const length = vector.reduce((sum, each) => sum + each.length, 0);
-      let written = writevSync(fd, vector);
-      if (written < length) {
-        const rest = Buffer.concat(vector);
-        while (written < length) written += writeSync(fd, rest, written);
-      }
-      this.#logBytes += length;
+  #limitBacklog(stream: LogStream): void {
+    if (!existsSync(segmentPath(this.#dir, stream, this.#oldest[stream] + 2))) return;
+    let bytes = 0;
+    const excess = filledSegments(this.#dir, stream).findLast(
+      (each) => (bytes += sizeOf(segmentPath(this.#dir, stream, each))) > BACKLOG_BYTES_MAX,
+    );
+    if (excess === undefined) return;
+    if (this.#positions[stream].segment <= excess) {
+      this.#positions[stream] = { segment: excess + 1, offset: 0 };
+      this.#writeRecord();
+      if (!this.#hasDropped)
+        this.#logger.warn({ path: this.#logPath }, 'dropping container output that is written faster than its log');
+      this.#hasDropped = true;
+    }
+    this.#deleteBefore(stream, excess + 1);
+  }
+
+  #deleteBefore(stream: LogStream, segment: number): void {
+    for (; this.#oldest[stream] < segment; this.#oldest[stream]++)
+      rmSync(segmentPath(this.#dir, stream, this.#oldest[stream]), { force: true });
+  }
+
+  #append(entries: Buffer): void {
+    if (this.#logFd === undefined) throw new Error('log pump: not open');
+    try {
+      writeFileSync(this.#logFd, entries);
+      this.#logBytes += entries.length;
+    } catch (error) {
+      // A partly written entry would corrupt the next one.
+      ftruncateSync(this.#logFd, Math.min(this.#logBytes, fstatSync(this.#logFd).size));
+      throw error;
     }
   }
 
@@ -142,6 +180,8 @@ export class LogPump {
     const path = join(this.#dir, 'progress');
     const text = existsSync(path) ? readFileSync(path, 'latin1') : '';
     let recorded = 0;
+    // The previous kubelet may have been killed before it deleted the segments that it had moved.
+    for (const stream of streams) this.#oldest[stream] = filledSegments(this.#dir, stream)[0] ?? 0;
     const match = /^(\d+) (\d+) (\d+) (\d+) (\d+) (\d+) *\n$/u.exec(text);
     if (match !== null) {
       const [outSegment = 0, outOffset = 0, errSegment = 0, errOffset = 0, logBytes = 0, timeMs = 0] = match
@@ -154,10 +194,13 @@ export class LogPump {
     } else {
       // Without a progress record, the log is rebuilt from the segments. If some segments are already deleted, the log is kept
       // instead, and entries may repeat.
-      for (const stream of ['stdout', 'stderr'] as const)
-        this.#positions[stream].segment = firstSegment(this.#dir, stream);
+      for (const stream of streams) this.#positions[stream].segment = this.#oldest[stream];
       if (this.#positions.stdout.segment + this.#positions.stderr.segment > 0) recorded = Infinity;
     }
+    // A position in a deleted segment, from a record that could not be updated, would block the container forever.
+    for (const stream of streams)
+      if (this.#positions[stream].segment < this.#oldest[stream])
+        this.#positions[stream] = { segment: this.#oldest[stream], offset: 0 };
     this.#recordFd = openSync(path, existsSync(path) ? 'r+' : 'w+', 0o600);
     this.#openLog();
     // A longer log means that the kubelet was killed before updating the record. A shorter log was rotated.
@@ -173,25 +216,31 @@ export class LogPump {
     this.#logBytes = fstatSync(this.#logFd).size;
   }
 
+  #progress(): string {
+    const { stdout, stderr } = this.#positions;
+    return [stdout.segment, stdout.offset, stderr.segment, stderr.offset, this.#logBytes].join(' ');
+  }
+
   #writeRecord(): void {
     if (this.#recordFd === undefined) return;
-    const { stdout, stderr } = this.#positions;
-    const numbers = [stdout.segment, stdout.offset, stderr.segment, stderr.offset, this.#logBytes];
-    const text = `${numbers.join(' ')} ${Math.floor(this.#lastTimeMs)}`;
+    const text = `${this.#progress()} ${Math.floor(this.#lastTimeMs)}`;
     writeSync(this.#recordFd, `${text.padEnd(RECORD_BYTES - 1)}\n`, 0);
   }
 }
 
-function firstSegment(dir: string, stream: LogStream): number {
-  // Safe regex: the stream is stdout or stderr.
-  const numbers = readdirSync(dir).flatMap((name) => new RegExp(`^${stream}\\.(\\d+)$`, 'u').exec(name)?.[1] ?? []);
-  return numbers.length === 0 ? 0 : Math.min(...numbers.map(Number));
+export const segmentPath = (dir: string, stream: LogStream, segment: number): string =>
+  join(dir, `${stream}.${segment}`);
+
+/** The numbers of a stream's segments, in ascending order. The shim creates the next one in advance, so an empty one does not count. */
+export function filledSegments(dir: string, stream: LogStream): number[] {
+  const numbers = readdirSync(dir).flatMap((name) => {
+    const match = /^(stdout|stderr)\.(\d+)$/u.exec(name);
+    return match?.[1] === stream && sizeOf(join(dir, name)) > 0 ? [Number(match[2])] : [];
+  });
+  return numbers.sort((a, b) => a - b);
 }
 
-/** Whether a segment has data. The shim creates the next segment in advance, so an empty one does not count. */
-function isFilled(path: string): boolean {
-  return (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0;
-}
+export const sizeOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 
 function readChunk(path: string, offset: number): { readonly bytes: Buffer; readonly timeMs: number } | undefined {
   let fd: number;

@@ -34,6 +34,8 @@ const ATTACH_POLL_MS = 250;
 /** The exit code reported when the real one is unknown, as upstream. */
 const UNKNOWN_EXIT_CODE = 137;
 const START_FAILED_EXIT_CODE = 128;
+/** The retry interval after the log could not be written. */
+const LOG_RETRY_MS = 1_000;
 const REMOVE_ATTEMPTS_MAX = 10;
 
 interface ProcessContainerOptions {
@@ -80,7 +82,7 @@ export class ProcessContainer implements Disposable {
     this.#record = options.record;
     this.dir = options.dir;
     this.#terminal = new TerminalResizer(join(options.dir, 'tty'), () => !this.isRunning);
-    this.#pump = new LogPump({ dir: options.dir, logPath: options.record.logPath });
+    this.#pump = new LogPump({ dir: options.dir, logPath: options.record.logPath, logger: options.logger });
   }
 
   get record(): ContainerRecord {
@@ -186,17 +188,10 @@ export class ProcessContainer implements Disposable {
     await this.#exited(EXIT_TIMEOUT_MS * 2);
   }
 
-  /** Kills any remaining processes and deletes the container's directory. The log is kept. */
+  /** Kills any remaining processes and deletes the container's directory. The log is kept, without the output that has not reached it. */
   async remove(): Promise<void> {
     if (this.isRunning) this.#killAll();
-    if (this.#started !== undefined && !this.#logEnded) {
-      try {
-        while (this.#pump.pump() === 'more');
-      } catch (error) {
-        this.#options.logger.error({ err: error, containerId: this.#record.id }, 'failed to write container log');
-      }
-      this.#killShim();
-    }
+    if (this.#started !== undefined && !this.#logEnded) this.#killShim();
     this[Symbol.dispose]();
     // Delete the record first, so that the next kubelet finishes an interrupted removal.
     rmSync(join(this.dir, 'container.json'), { force: true });
@@ -209,6 +204,8 @@ export class ProcessContainer implements Disposable {
     const options: AttachmentOptions = {
       dir: this.dir,
       stdinOnce: config.stdinOnce === true,
+      readers: this.#pump.readers,
+      advanced: () => this.#scheduleCheck(),
       changed: async () => await this.#changed(ATTACH_POLL_MS),
       isRunning: () => this.isRunning,
     };
@@ -386,6 +383,8 @@ export class ProcessContainer implements Disposable {
       } else if (exit !== undefined) this.#scheduleCheck(EXIT_TIMEOUT_MS);
     } catch (error) {
       this.#options.logger.error({ err: error, containerId: this.#record.id }, 'failed to write container log');
+      // A container that waits for its log causes no directory change.
+      if (this.#exit === undefined) this.#scheduleCheck(LOG_RETRY_MS);
     }
   }
 

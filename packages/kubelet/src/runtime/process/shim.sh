@@ -16,14 +16,29 @@ exec 7<>stdout.pipe 3<stdout.pipe 4>stdout.pipe
 exec 7<>stderr.pipe 5<stderr.pipe 6>stderr.pipe 7>&-
 rm -f stdout.pipe stderr.pipe
 
-# Copies each read to a segment file unbuffered. A new segment starts every 1024 reads, so that the kubelet can delete old ones.
+# Backpressure: if the segments hold more than 1 MiB, waits until the kubelet has deleted all but the last. The pipe then fills, and
+# the container's writes block. Polling slows down after a second, since the kubelet may be stopped.
+await_kubelet() {
+  [ -e "$1.$((n - 2))" ] && [ "$(cat "$1".* 2>/dev/null | wc -c)" -gt 1048576 ] || return
+  polls=0
+  while [ -e "$1.$((n - 2))" ] && [ ! -e exit ]; do
+    polls=$((polls + 1))
+    if [ "$polls" -le 100 ]; then sleep 0.01; else sleep 0.5; fi
+  done
+}
+
+# Copies each read to a segment file unbuffered. A segment has 256 reads, so at most 1 MiB.
 # Output that cannot be written, as on a full disk, is dropped: closing the pipe would kill the container with SIGPIPE.
+# After the exit, one more segment takes what is left in the pipe. A process that has escaped the container cannot write more.
 # Descriptors are closed with `exec`: with a redirection on the call, the shell would keep copies of the write ends.
 spool() {
   exec 3<&- 4>&- 5<&- 6>&-
   n=0
-  while :; do
-    if dd bs=16384 count=1024 of="$1.$n" 2>/dev/null; then
+  last=
+  while [ -z "$last" ]; do
+    await_kubelet "$1"
+    [ ! -e exit ] || last=true
+    if dd bs=4096 count=256 of="$1.$n" 2>/dev/null; then
       [ -s "$1.$n" ] || break
     elif ! true 2>/dev/null >>"$1.$n"; then
       # dd has read nothing, because it could not create the segment.
