@@ -33,7 +33,8 @@ spec:
     spec:
       containers:
         - name: logbook
-          image: busybox
+          # The default runtime runs this command on the host. On container nodes, use an image such as busybox.
+          image: host
           command:
             - sh
             - -c

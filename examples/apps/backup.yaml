@@ -1,5 +1,5 @@
 # Two CronJobs: a nightly database dump with a time zone and concurrencyPolicy Forbid, and a suspended weekly report.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/backup.yaml
 apiVersion: v1

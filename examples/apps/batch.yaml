@@ -1,5 +1,5 @@
 # Two Indexed Jobs: one with a pod failure policy and per-index backoff, one with a success policy and a headless Service.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/batch.yaml
 apiVersion: batch/v1

@@ -1,5 +1,5 @@
 # WordPress and MySQL, each with its own PersistentVolumeClaim. The database password is in a Secret.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/blog.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # A Cassandra ring as a StatefulSet. A preStop hook drains each node before it stops.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/cassandra.yaml
 apiVersion: v1

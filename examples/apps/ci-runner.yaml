@@ -1,5 +1,5 @@
 # A CI runner with Docker-in-Docker as a privileged sidecar container, which starts first and stops last.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/ci-runner.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # Grafana, provisioned from files: several ConfigMaps are projected into one directory, and one of them is optional.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/dashboards.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # A Spark driver that creates its executor pods through the API, with RBAC limited to its namespace.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/data-pipeline.yaml
 apiVersion: v1

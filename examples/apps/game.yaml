@@ -1,5 +1,5 @@
 # UDP game servers as a StatefulSet: each pod has a DNS name, and one has its own NodePort Service.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/game.yaml
 apiVersion: apps/v1

@@ -1,5 +1,5 @@
 # ingress-nginx on host ports, with its ConfigMap, RBAC, a default IngressClass and an Ingress.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/ingress-controller.yaml
 apiVersion: networking.k8s.io/v1

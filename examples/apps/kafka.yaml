@@ -1,5 +1,5 @@
 # Three Kafka brokers in KRaft mode, with a PodDisruptionBudget and a Job that creates a topic.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/kafka.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # Log collection: a Fluent Bit DaemonSet with a PriorityClass, and Loki as a StatefulSet.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/logs.yaml
 apiVersion: scheduling.k8s.io/v1

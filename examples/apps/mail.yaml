@@ -1,5 +1,5 @@
 # A mail server: one pod with several ports (one on both TCP and UDP), a persistent queue and configuration files.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/mail.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # Two versions of a service, distinguished by labels, each with a service mesh sidecar.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/mesh.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # A MongoDB replica set as a StatefulSet, and a Job that initiates it once the members are running.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/mongodb.yaml
 apiVersion: v1

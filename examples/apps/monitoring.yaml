@@ -1,5 +1,5 @@
 # Prometheus with a PersistentVolumeClaim and RBAC for non-resource URLs, and a node-exporter DaemonSet.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/monitoring.yaml
 apiVersion: v1

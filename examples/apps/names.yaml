@@ -1,5 +1,5 @@
 # CoreDNS, a Service without a selector that has a manually managed EndpointSlice, and an ExternalName Service.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/names.yaml
 apiVersion: v1

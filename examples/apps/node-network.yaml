@@ -1,5 +1,5 @@
 # A network plugin as a DaemonSet: system pods that tolerate all taints and set up the host in init containers.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/node-network.yaml
 apiVersion: v1

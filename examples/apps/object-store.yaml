@@ -1,5 +1,5 @@
 # MinIO on four servers with one PersistentVolumeClaim each. A PodDisruptionBudget keeps three of them available.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/object-store.yaml
 apiVersion: v1

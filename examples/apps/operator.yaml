@@ -1,5 +1,5 @@
 # An operator: a CustomResourceDefinition with CEL rules, RBAC, a validating webhook that fails open, and a custom resource.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/operator.yaml    # twice: the custom resource needs its definition first
 apiVersion: apiextensions.k8s.io/v1

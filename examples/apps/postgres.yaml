@@ -1,5 +1,5 @@
 # PostgreSQL with a primary and two standbys: a StatefulSet with stable names, one claim per pod and ordered startup.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/postgres.yaml
 apiVersion: v1

@@ -1,6 +1,6 @@
 # A three-node RabbitMQ cluster with one PersistentVolumeClaim per node. Quorum queues survive the loss of one node.
 # Before RabbitMQ 4.1, peer discovery uses the Kubernetes API; the ServiceAccount grants only that access.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/rabbitmq.yaml
 apiVersion: v1

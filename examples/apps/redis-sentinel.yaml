@@ -1,5 +1,5 @@
 # Three Redis pods that start in parallel. In each, Redis and Sentinel share a volume.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/redis-sentinel.yaml
 apiVersion: v1

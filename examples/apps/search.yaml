@@ -1,5 +1,5 @@
 # OpenSearch on hostPath PersistentVolumes, with an init container that sets a sysctl, and a dashboard that waits for it.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/search.yaml
 apiVersion: apps/v1

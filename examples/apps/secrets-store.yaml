@@ -1,5 +1,5 @@
 # Vault, with a mutating webhook for pods that opt in to sidecar injection by label and annotation.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/secrets-store.yaml
 apiVersion: v1

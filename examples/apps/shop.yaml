@@ -1,5 +1,5 @@
 # An online shop of ten microservices that call each other over gRPC.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/shop.yaml
 ---

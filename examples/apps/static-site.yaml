@@ -1,5 +1,5 @@
 # nginx with its pages and configuration in a ConfigMap, an Ingress and a HorizontalPodAutoscaler.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/static-site.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # A team's namespace with a ResourceQuota, a LimitRange, network policy, RBAC and a Deployment that fits the quota.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/tenant.yaml
 apiVersion: v1

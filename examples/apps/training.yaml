@@ -1,5 +1,5 @@
 # A distributed training Job: pods with DNS names, a non-preempting PriorityClass and shared memory.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/training.yaml
 apiVersion: scheduling.k8s.io/v1

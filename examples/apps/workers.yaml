@@ -1,5 +1,5 @@
 # Queue workers with a ScaledObject custom resource, which an external autoscaler would read.
-# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime does not run these images.
 #
 #   kubectl apply -f examples/apps/workers.yaml    # twice: the custom resource needs its definition first
 apiVersion: apiextensions.k8s.io/v1

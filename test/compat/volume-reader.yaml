@@ -6,6 +6,6 @@ spec:
   volumes: [{ name: notes, persistentVolumeClaim: { claimName: notes } }]
   containers:
     - name: reader
-      image: busybox
+      image: host
       command: [cat, notes/note]
       volumeMounts: [{ name: notes, mountPath: /notes }]

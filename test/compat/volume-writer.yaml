@@ -11,6 +11,6 @@ spec:
   volumes: [{ name: notes, persistentVolumeClaim: { claimName: notes } }]
   containers:
     - name: writer
-      image: busybox
+      image: host
       command: [sh, -c, 'echo written before the upgrade > notes/note']
       volumeMounts: [{ name: notes, mountPath: /notes }]

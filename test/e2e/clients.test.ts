@@ -40,7 +40,9 @@ const create = async (...items: readonly object[]): Promise<unknown> =>
 
 await kubectl('create deployment web --image=naru.dev/hello:1');
 await kubectl('expose deployment web --port=80 --target-port=8080');
-await kubectl(`run busy --image=x --command -- sh -c 'trap exit TERM; echo one; echo two; while :; do sleep 1; done'`);
+await kubectl(
+  `run busy --image=host --command -- sh -c 'trap exit TERM; echo one; echo two; while :; do sleep 1; done'`,
+);
 await kubectl('wait --for=condition=Ready pod/busy --timeout=60s');
 const servicePath = '/api/v1/namespaces/default/services/web:80/proxy/';
 await eventually(async () => await kubectl(`get --raw ${servicePath}`));
@@ -57,10 +59,12 @@ await t.test('kubectl logs, exec, run, debug and cp reach containers', async (t)
   t.match(await output('logs -l app=web --prefix --tail=1'), /^\[pod\/web-/mu);
   t.equal(await output('exec busy -- echo hi'), 'hi\n');
   const echo = "sh -c 'while read -r line; do echo got $line; done; echo over'";
-  const talk = await kubectl(`run talk -i --rm --restart=Never --image=x --command -- ${echo}`, { input: 'hello\n' });
+  const talk = await kubectl(`run talk -i --rm --restart=Never --image=host --command -- ${echo}`, {
+    input: 'hello\n',
+  });
   t.match(talk.stdout, /got hello\nover\n[\s\S]*deleted/u);
   const look = "sh -c 'read -r line; echo saw $line'";
-  const debug = await kubectl(`debug busy -i --image=x -c looker -- ${look}`, { input: 'it\n' });
+  const debug = await kubectl(`debug busy -i --image=host -c looker -- ${look}`, { input: 'it\n' });
   t.match(debug.stdout, /saw it/u);
   t.equal(await output('logs busy -c looker'), 'saw it\n');
   await writeFile(join(dir, 'file'), 'content');
@@ -120,7 +124,7 @@ await t.test("helm test runs a pod that reaches the release's Service, and print
     metadata: { name: 'site-test', annotations: { 'helm.sh/hook': 'test' } },
     spec: {
       restartPolicy: 'Never',
-      containers: [{ name: 'get', image: 'x', command: [process.execPath, '-e', script] }],
+      containers: [{ name: 'get', image: 'host', command: [process.execPath, '-e', script] }],
     },
   };
   await helm('create demo');

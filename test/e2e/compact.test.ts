@@ -23,7 +23,7 @@ const onlyPid = async (former?: number): Promise<number> => {
 };
 const stored = async (): Promise<string> => await cluster.kubectl('get', 'configmap/kept', '-o=jsonpath={.data.a}');
 
-await cluster.kubectl('run', 'sleeper', '--image=sh', '--command', '--', 'sh', '-c', 'echo $$$$; exec sleep 600');
+await cluster.kubectl('run', 'sleeper', '--image=host', '--command', '--', 'sh', '-c', 'echo $$$$; exec sleep 600');
 const podPid = await eventually(async () => Number(await cluster.kubectl('logs', 'sleeper')) || false);
 
 await t.test('the components share one process, and keep separate logs', async (t) => {

@@ -1,5 +1,6 @@
 // `naru upgrade` on a hardened cluster whose pods are processes.
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
@@ -20,7 +21,7 @@ const hardening = [
   'kubelet.read-only-port=0',
 ];
 await using cluster = await ProcessCluster.start({
-  flags: ['--nodes=1', `--extra-config=${hardening.join()}`],
+  flags: ['--nodes=1', '--host-images=busybox', `--extra-config=${hardening.join()}`],
   commandTimeoutMs: 400_000,
 });
 const { portBase } = cluster;
@@ -30,7 +31,7 @@ const pids = async (): Promise<Record<string, number | undefined>> =>
 
 const serve = `require('http').createServer((_, r) => r.end(String(process.pid))).listen(8080, process.env.POD_IP)`;
 const env = [{ name: 'POD_IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }];
-const container = { name: 'web', image: 'none', command: [process.execPath, '-e', serve], env };
+const container = { name: 'web', image: 'host', command: [process.execPath, '-e', serve], env };
 const ports = [{ port: 8000, targetPort: 8080, nodePort: nodePortOf(portBase) }];
 const backend = { service: { name: 'web', port: { number: 8000 } } };
 const items = [
@@ -153,4 +154,30 @@ await t.test('`naru up` after a crash of the supervisor keeps the pods', async (
   t.equal(await eventually(podPid, { deadlineMs: 60_000 }), firstPodPid);
   await cluster.naru('down');
   await t.rejects(cluster.naru('upgrade'), /no cluster is running .* starts it with the installed version/u);
+});
+
+await t.test('an upgrade and a start list the workloads whose image is no longer in --host-images', async (t) => {
+  await cluster.up();
+  const marker = join(cluster.dataDir, 'marker');
+  const lifecycle = { preStop: { exec: { command: ['touch', marker] } } };
+  const containers = [{ name: 'main', image: 'busybox', command: ['sleep', '600'], lifecycle }];
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'listed' }, spec: { containers } };
+  await cluster.kubectlResult(['apply', '-f-'], { input: JSON.stringify(pod) });
+  await cluster.kubectl('wait', '--for=condition=Ready', 'pod/listed', '--timeout=60s');
+  const state = async (): Promise<string> =>
+    await cluster.kubectl('get', 'pod/listed', '-o', 'jsonpath={.status.containerStatuses[0].state}');
+  const running = await state();
+  await editOptions({ hostImages: undefined });
+  const listed = /would run on this host:\n {2}default: pod\/listed \(busybox\)\n.* up --host-images /u;
+  t.match(await cluster.naru('upgrade'), listed);
+  t.equal(await state(), running, 'the adopted container keeps running');
+  await cluster.naru('down');
+  t.notOk(existsSync(marker), 'its preStop hook does not run');
+  t.match(await cluster.up(), listed);
+  await eventually(async () => assert.match(await state(), /ErrImageNeverPull/u), { deadlineMs: 60_000 });
+  await cluster.naru('down');
+  t.notMatch(await cluster.up(['--host-images=*']), /would run on this host/u);
+  await eventually(async () => assert.match(await state(), /running/u), { deadlineMs: 60_000 });
+  await cluster.naru('down');
+  t.ok(existsSync(marker));
 });

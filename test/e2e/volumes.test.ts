@@ -60,5 +60,5 @@ await t.test('deleting the claim deletes the volume and its data', async (t) => 
 
 await t.test('the data directory can be copied and moved with its volumes', async (t) => {
   await cluster.kubectl('cordon', 'node-2');
-  await copyAndMove(t, cluster, 'busybox');
+  await copyAndMove(t, cluster, 'host');
 });

@@ -70,7 +70,7 @@ await t.test(
       apiVersion: 'v1',
       kind: 'Pod',
       metadata: { name: 'said' },
-      spec: { restartPolicy: 'Never', containers: [{ name: 'a', image: 'x', command: ['echo', 'still here'] }] },
+      spec: { restartPolicy: 'Never', containers: [{ name: 'a', image: 'host', command: ['echo', 'still here'] }] },
     };
     await cluster.kubectlResult(['apply', '-f', '-'], { input: JSON.stringify(pod) });
     await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', 'pod/said', '--timeout=30s');

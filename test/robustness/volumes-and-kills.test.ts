@@ -18,7 +18,7 @@ const objectsOf = (i: number): object[] => {
   const resources = { requests: { storage: '1Mi' } };
   const claim = { persistentVolumeClaim: { claimName: metadata.name } };
   const containers = [
-    { name: 'main', image: 'sh', command: ['sh', '-c', write], volumeMounts: [{ name: 'data', mountPath: '/data' }] },
+    { name: 'main', image: 'host', command: ['sh', '-c', write], volumeMounts: [{ name: 'data', mountPath: '/data' }] },
   ];
   return [
     { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: { accessModes: ['ReadWriteOnce'], resources } },

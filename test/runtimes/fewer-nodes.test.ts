@@ -35,7 +35,7 @@ await t.test(
       );
     await kubectl('cordon node-1');
     await cluster.kubectl('apply', '-f', join(import.meta.dirname, '..', '..', 'examples', 'volume.yaml'));
-    const containers = [{ name: 'main', image: 'busybox', command: ['sh', '-c', 'echo $$$$; exec sleep 600'] }];
+    const containers = [{ name: 'main', image: 'host', command: ['sh', '-c', 'echo $$$$; exec sleep 600'] }];
     await create({ kind: 'Pod', metadata: { name: 'bare' }, spec: { containers } });
     await untilLines(1);
     await eventually(async () => assert.match(await kubectl('logs bare'), /^\d+/u), wait);

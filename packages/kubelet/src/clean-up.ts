@@ -59,7 +59,7 @@ async function stopPods(options: CleanUpOptions, access: VolumeAccess): Promise<
   const { clock, logger, report } = options;
   const opened = openRuntime(options.runtime, options);
   await using runtime = opened.runtime;
-  await using hooks = new LifecycleHooks({ runtime, clock });
+  await using hooks = new LifecycleHooks({ runtime, clock, mayExecIn: opened.mayExecIn });
   const api = new StopReporter(options);
   const { signal } = new AbortController();
   const killer = new ContainerKiller({ runtime, hooks, recorder: api, clock, logger, signal });

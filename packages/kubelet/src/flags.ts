@@ -171,6 +171,11 @@ export const flags = {
     min: 1,
     description: 'Number of images to pull at once; default: no limit with --serialize-image-pulls=false.',
   },
+  'host-images': {
+    type: 'list',
+    description:
+      'Images besides "host" whose containers the process runtime runs as commands on the host, without isolation; * for all. A name without a tag matches every tag.',
+  },
   'image-advice': {
     type: 'string',
     description:
@@ -484,6 +489,7 @@ function imageOptions(values: Values) {
       keepsImported: values['keep-imported-images'],
       minAgeMs: values['minimum-image-ttl-duration'],
     },
+    hostImages: values['host-images'],
     imageAdvice: values['image-advice'] || undefined,
     podInfraContainerImage: values['pod-infra-container-image'],
     networkPolicyStateFile: values['network-policy-state-file'] || undefined,

@@ -90,6 +90,8 @@ interface RuntimeOptions extends SharedRuntimeOptions {
   readonly imageGC?: ImageGCPolicy;
   /** The sandbox (pause) image, which is never garbage collected. */
   readonly podInfraContainerImage?: string;
+  /** `--host-images`. */
+  readonly hostImages?: readonly string[] | undefined;
   /** `--image-advice`. */
   readonly imageAdvice?: string | undefined;
   /** The directory of the pods' logs. Default: `pod-logs` in `rootDir`. */

@@ -13,7 +13,7 @@ export const processesOf = ({ dataDir }: ProcessCluster): string[] =>
 /** Runs a pod that ignores SIGTERM and has an empty environment, unless it exists, and waits for its process. */
 export async function runStubbornPod(cluster: ProcessCluster): Promise<void> {
   const command = ['env', '-i', '/bin/sh', '-c', 'trap "" TERM; sleep 3000; :', cluster.dataDir];
-  const spec = { terminationGracePeriodSeconds: 1, containers: [{ name: 'main', image: 'busybox', command }] };
+  const spec = { terminationGracePeriodSeconds: 1, containers: [{ name: 'main', image: 'host', command }] };
   const input = JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'stubborn' }, spec });
   await eventually(async () => await cluster.kubectlResult(['apply', '--validate=false', '-f', '-'], { input }));
   await eventually(() => processesOf(cluster).some((each) => each.includes('sleep 3000')));

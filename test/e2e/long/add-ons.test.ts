@@ -50,7 +50,7 @@ spec:
   restartPolicy: Never
   volumes: [{ name: data, persistentVolumeClaim: { claimName: data } }]
   containers:
-    - { name: c, image: none, command: [sh, -c, 'echo kept > data/file'], volumeMounts: [{ name: data, mountPath: /data }] }
+    - { name: c, image: host, command: [sh, -c, 'echo kept > data/file'], volumeMounts: [{ name: data, mountPath: /data }] }
 `;
 
 /** The objects of upstream's metrics-server that have the names of the built-in one's. */

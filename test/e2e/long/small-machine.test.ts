@@ -103,7 +103,7 @@ await t.test(
 
 await t.test('a full disk stops only the store, which recovers when space is freed', async (t) => {
   const talk = 'while echo line; do sleep 0.05; done';
-  await kubectl('run', 'talker', '--image=any', '--command', '--', 'sh', '-c', talk);
+  await kubectl('run', 'talker', '--image=host', '--command', '--', 'sh', '-c', talk);
   await kubectl('wait', '--for=condition=Ready', 'pod/talker', '--timeout=90s');
   const pids = async (): Promise<unknown> =>
     (await control.status()).processes

@@ -73,6 +73,6 @@ extenders:
 apiVersion: v1
 kind: Pod
 metadata: { name: static }
-spec: { terminationGracePeriodSeconds: 0, containers: [{ name: main, image: none, command: [sleep, '3600'] }] }`;
+spec: { terminationGracePeriodSeconds: 0, containers: [{ name: main, image: host, command: [sleep, '3600'] }] }`;
   return { files: { ...files, 'manifests/static.yaml': staticPod }, flag: `--extra-config=${settings.join()}` };
 }

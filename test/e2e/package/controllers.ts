@@ -11,7 +11,7 @@ metadata: { name: fatal }
 spec:
   podFailurePolicy: { rules: [{ action: FailJob, onExitCodes: { operator: In, values: [42] } }] }
   template:
-    spec: { restartPolicy: Never, containers: [{ name: main, image: none, command: [sh, -c, 'exit 42'] }] }
+    spec: { restartPolicy: Never, containers: [{ name: main, image: host, command: [sh, -c, 'exit 42'] }] }
 ---
 apiVersion: v1
 kind: Service

@@ -78,7 +78,7 @@ spec:
   volumes: [{ name: disk, csi: { driver: ${DRIVER} } }]
   containers:
     - name: main
-      image: none
+      image: host
       command: [sh, -c, 'echo $CAMERAS; cat $NARU_ROOT/disk/note']
       resources: { limits: { ${RESOURCE}: 1 } }
       volumeMounts: [{ name: disk, mountPath: /disk }]`);

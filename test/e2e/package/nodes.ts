@@ -27,7 +27,7 @@ spec:
   volumes: [{ name: shared, hostPath: { path: /proc/sys/kernel, type: Directory } }]
   containers:
     - name: main
-      image: none
+      image: host
       command: [node, -e, ${JSON.stringify(HEALTH_SERVER)}]
       env: [{ name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }]
       volumeMounts: [{ name: shared, mountPath: /shared }]

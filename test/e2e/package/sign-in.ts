@@ -30,7 +30,7 @@ spec:
   terminationGracePeriodSeconds: 0
   containers:
     - name: main
-      image: none
+      image: host
       command: [node, -e, ${JSON.stringify(SERVER)}]
       env: [{ name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }]
       readinessProbe: { tcpSocket: { port: 4180 }, periodSeconds: 1 }`);

@@ -19,13 +19,17 @@ export class LifecycleHooks implements AsyncDisposable {
   readonly #runtime: RuntimeService;
   readonly #clock: Clock;
   readonly #recorder: Pick<EventRecorder, 'event'> | undefined;
+  readonly #mayExecIn: (image: string) => boolean;
   readonly #http: HttpProber;
 
   constructor(options: {
     readonly runtime: RuntimeService;
     readonly clock: Clock;
     readonly recorder?: Pick<EventRecorder, 'event'>;
+    /** Whether exec handlers run for an image. An adopted container may have one that this kubelet would not start. Default: yes. */
+    readonly mayExecIn?: ((image: string) => boolean) | undefined;
   }) {
+    this.#mayExecIn = options.mayExecIn ?? (() => true);
     this.#recorder = options.recorder;
     this.#runtime = options.runtime;
     this.#clock = options.clock;
@@ -49,6 +53,7 @@ export class LifecycleHooks implements AsyncDisposable {
       const timeoutSeconds = (options.timeoutMs ?? 0) / 1000;
       let output = '';
       try {
+        if (!this.#mayExecIn(container.image ?? '')) throw new Error(`--host-images does not list ${container.image}`);
         const { exitCode, stdout, stderr } = await this.#runtime.execSync(containerId, command, { timeoutSeconds });
         output = Buffer.concat([stdout, stderr]).toString('utf8', 0, OUTPUT_BYTES_MAX);
         const errors = Buffer.from(stderr).toString('utf8', 0, OUTPUT_BYTES_MAX);

@@ -47,6 +47,8 @@ interface HostRuntime {
   readonly access: VolumeAccess;
   readonly imageStore?: ImageStore;
   readonly isolates: boolean;
+  /** See `LifecycleHooks`. */
+  readonly mayExecIn?: (image: string) => boolean;
   readonly relistMs: number;
   readonly createSetup: (shared: { readonly inputs: ContainerInputs; readonly objects: ObjectCache }) => PodSetup;
 }
@@ -59,7 +61,7 @@ export interface HostPartsOptions extends LogLocation, SharedHostOptions, NodeIP
 
 /** Creates the parts for a runtime whose containers really run on the machine: the process runtime and CRI runtimes. */
 export function createHostParts(
-  { runtime, access, imageStore, isolates, relistMs, createSetup }: HostRuntime,
+  { runtime, access, imageStore, isolates, mayExecIn, relistMs, createSetup }: HostRuntime,
   options: HostPartsOptions,
   dependencies: PartsDependencies,
 ): RuntimeParts {
@@ -143,7 +145,7 @@ export function createHostParts(
     onWarning: ({ pod, container }, event) =>
       containerEvents(recorder, pod, container.name)({ type: 'Warning', ...event }),
   });
-  const hooks = new LifecycleHooks({ runtime, clock, recorder });
+  const hooks = new LifecycleHooks({ runtime, clock, recorder, mayExecIn });
   const inputs = new ContainerInputs({
     access,
     objects,

@@ -4,6 +4,7 @@ import type { Pod, Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import { logDirectories } from '../log/log-path.ts';
+import { isHostImage } from '../plan/host-images.ts';
 import { wasPulled } from '../pod/image-pull-records.ts';
 import { ImagePuller } from '../pod/image-puller.ts';
 import { LinuxPods } from '../pod/linux-pods.ts';
@@ -25,7 +26,7 @@ import { HollowRuntime } from './hollow/hollow-runtime.ts';
 import { createHostParts, type HostPartsOptions } from './host-parts.ts';
 import { LoopbackNetwork } from './process/loopback-network.ts';
 import { ProcessImages } from './process/process-images.ts';
-import { ProcessPodSetup } from './process/process-pod-setup.ts';
+import { ProcessPodSetup, type HostImageOptions } from './process/process-pod-setup.ts';
 import { ProcessRuntime } from './process/process-runtime.ts';
 import { repairRecords } from './process/record-repair.ts';
 import { measuredRuntime } from './runtime-metrics.ts';
@@ -36,15 +37,13 @@ import { VolumeAccess } from '../volume/access/volume-access.ts';
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];
 
-export interface OpenRuntimeOptions extends SharedRuntimeOptions, HostPartsOptions {
+export interface OpenRuntimeOptions extends SharedRuntimeOptions, HostPartsOptions, HostImageOptions {
   readonly path: string;
   readonly runtimeVersion: string;
   /** For the `remote` runtime: the CRI socket, as `unix:///PATH`. */
   readonly containerRuntimeEndpoint: string;
   /** For the `process` runtime: ADDRESS:PORT of the cluster DNS, which containers get as $NARU_DNS. */
   readonly dnsServer?: string | undefined;
-  /** `--image-advice`. */
-  readonly imageAdvice?: string | undefined;
   /** For the `remote` runtime. Default: 1. */
   readonly maxParallelPulls?: number;
   readonly linux?: { readonly cgroups?: CgroupPolicy };
@@ -62,6 +61,8 @@ export interface OpenedRuntime {
   readonly imageStore?: ImageStore;
   /** Whether containers run from images and are isolated from each other. */
   readonly isolates: boolean;
+  /** See `LifecycleHooks`. */
+  readonly mayExecIn?: (image: string) => boolean;
   /** Starts the runtime adapter, and adopts the containers that are already running. */
   start(): Promise<void>;
   /** Resolves when the runtime accepts calls. A CRI runtime may start later than the kubelet. */
@@ -91,9 +92,11 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
       const access = new VolumeAccess(options);
       const runtime = new ProcessRuntime({ ...options, dir, network, access });
       const measured = measuredRuntime(runtime, options.metrics);
+      const mayExecIn = (image: string): boolean => isHostImage(image, options.hostImages ?? []);
       return {
         runtime: measured,
         isolates: false,
+        mayExecIn,
         available: Promise.resolve(),
         features: () => ({ handlers: [] }),
         notReadyReason: () => networkNotReady(network),
@@ -112,9 +115,11 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
               runtime: measured,
               access,
               isolates: false,
+              mayExecIn,
               relistMs: 10_000,
               createSetup: ({ inputs }) =>
                 new ProcessPodSetup({
+                  ...options,
                   images: new ProcessImages(options.imageAdvice),
                   inputs,
                   recorder: dependencies.recorder,

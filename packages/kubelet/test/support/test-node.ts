@@ -435,7 +435,7 @@ export class TestNode implements AsyncDisposable {
       {
         setup: this.#isolates
           ? new CriPodSetup({ runtime, features, linux, puller, inputs, client, recorder, podsDir, signal })
-          : new ProcessPodSetup({ images, inputs, recorder }),
+          : new ProcessPodSetup({ images, hostImages: ['*'], inputs, recorder }),
         storage: new DiskPodStorage({
           volumes,
           objects,

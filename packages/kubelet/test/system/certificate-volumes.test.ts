@@ -52,7 +52,7 @@ async function createPod(name: string, sources: Model<'V1VolumeProjection'>[]): 
       nodeName: 'node-1',
       automountServiceAccountToken: false,
       containers: [
-        { name: 'c', image: 'i', command: ['sleep', '600'], volumeMounts: [{ name: 'v', mountPath: '/v' }] },
+        { name: 'c', image: 'host', command: ['sleep', '600'], volumeMounts: [{ name: 'v', mountPath: '/v' }] },
       ],
       volumes: [{ name: 'v', projected: { sources } }],
     },

@@ -15,6 +15,7 @@ import { naruVersion } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
+import { allContainerStatuses } from '../../src/plan/pod-spec.ts';
 import { ControlPlane } from './control-plane.ts';
 
 const plane = new ControlPlane();
@@ -379,10 +380,46 @@ await t.test('a missing ConfigMap is reported, and creating it starts the contai
     container(image)?.state?.waiting?.message,
     /does not run images other than naru\.dev\/hello\. .* a program on the host/u,
   );
-  await create('program', { containers: [{ name: 'main', image: 'x', command: ['no-such-program'] }] });
+  await create('program', { containers: [{ name: 'main', image: 'host', command: ['no-such-program'] }] });
   await until('program', (pod) => container(pod)?.lastState?.terminated?.reason === 'StartError');
   for (const name of ['image', 'program']) await remove(name);
   for (const name of ['image', 'program']) await gone(name);
+});
+
+await t.test('no command, probe or hook of an image other than "host" runs on the host', async (t) => {
+  const canary = join(plane.dir, 'canary');
+  const command = ['touch', canary];
+  const busybox = { name: 'refused', image: 'busybox:1', command };
+  const hello = { name: 'refused', image: 'naru.dev/hello:1' };
+  const exec = { exec: { command } };
+  const specs = {
+    regular: { containers: [busybox] },
+    init: { initContainers: [busybox], containers: [shell('true')] },
+    sidecar: { initContainers: [{ ...busybox, restartPolicy: 'Always' }], containers: [shell('true')] },
+    'built-in': { containers: [{ ...hello, command }] },
+    startup: { containers: [{ ...hello, startupProbe: exec }] },
+    readiness: { containers: [{ ...hello, readinessProbe: exec }] },
+    liveness: { containers: [{ ...hello, livenessProbe: exec }] },
+    'post-start': { containers: [{ ...hello, lifecycle: { postStart: exec } }] },
+    'pre-stop': { containers: [{ ...hello, lifecycle: { preStop: exec } }] },
+    ephemeral: { containers: [shell('exec sleep 300')] },
+  };
+  for (const [name, spec] of Object.entries(specs)) await create(name, spec);
+  const debug = { spec: { ephemeralContainers: [busybox] } };
+  await client.patch(pods, 'ephemeral', 'merge', debug, { namespace, subresource: 'ephemeralcontainers' });
+  const waiting = ({ status }: Pod) =>
+    allContainerStatuses(status).find(({ name }) => name === 'refused')?.state?.waiting;
+  for (const name of Object.keys(specs)) {
+    const pod = await until(name, (pod) => existsSync(canary) || waiting(pod)?.reason === 'ErrImageNeverPull');
+    t.match(
+      waiting(pod)?.message,
+      /To run it on the host, .*--host-images (?:busybox|naru\.dev\/hello)\. To run images/u,
+      name,
+    );
+  }
+  for (const name of Object.keys(specs)) await remove(name);
+  for (const name of Object.keys(specs)) await gone(name);
+  t.notOk(existsSync(canary));
 });
 
 await t.test('a container that failed to start has an empty log, and a lost log is reported', async (t) => {

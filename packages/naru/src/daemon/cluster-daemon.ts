@@ -35,6 +35,7 @@ import { supervisedProcesses } from './dashboard/supervised-processes.ts';
 import { monitoredControlPlane } from './monitoring/monitored-machine.ts';
 import { NodeRemover } from './nodes/node-remover.ts';
 import { pressureWarnings } from './nodes/node-state.ts';
+import { refusedWorkloadsWarning } from './nodes/refused-workloads.ts';
 import type { Supervised } from './progress.ts';
 import { printReady } from './start-banner.ts';
 import { supervise, type SupervisedStore } from './supervise.ts';
@@ -122,6 +123,8 @@ export async function superviseCluster(
     await remover.report(notify);
     const warning = await memoryWarning(topology, probe);
     if (warning !== undefined) notify(warning);
+    const refused = await refusedWorkloadsWarning(topology, context);
+    if (refused !== undefined) notify(refused);
     if (host !== undefined) for (const line of await pressureWarnings(probe)) notify(line);
     return await observe(follower, { supervisor, probe }, context, (dashboardUrl) => {
       printReady(follower.topology, { ...status, dashboardUrl }, whenReady, context);

@@ -114,6 +114,9 @@ export function runtimeNotice(
     case 'process':
       return [
         'Runtime: process. Pods run as host processes, without isolation; images such as nginx do not run.',
+        ...(options.hostImages === undefined
+          ? []
+          : [`The commands of these images run on this host (--host-images): ${options.hostImages}`]),
         ...forImages,
         ...lowPortNotice(host.lowestPort),
       ];

@@ -251,6 +251,14 @@ export const optionFlags = {
     description:
       'Pod runtime: process (host processes), hollow (simulated pods), containerd, docker (the cluster in one container), or remote, which --container-runtime-endpoint implies. (default process, or hollow on macOS)',
   },
+  'host-images': {
+    option: 'hostImages',
+    passTo: 'kubelet.host-images',
+    type: 'list',
+    check: (value) => (value !== '*' && value.includes('*') ? 'must be an image, or * alone' : undefined),
+    description:
+      'Images besides "host" whose commands process nodes run on this host, without isolation. A name without a tag matches every tag. Use * (all images) only on a disposable machine. Replaces the saved list.',
+  },
   'ip-family': {
     option: 'ipFamily',
     defaultValue: 'ipv4',

@@ -1,4 +1,5 @@
-import type { Pod, Stored } from '@naru/api';
+import { parseImage, type Pod, type Stored } from '@naru/api';
+import { HOST_IMAGE, refusedField } from '../../plan/host-images.ts';
 import { portMappings } from '../../plan/pod-network.ts';
 import { specOf } from '../../plan/pod-spec.ts';
 import { unenforcedFields } from '../../plan/process-limits.ts';
@@ -6,8 +7,16 @@ import type { ContainerInputs } from '../../pod/container-inputs.ts';
 import { startFailure, type PodRecorder } from '../../pod/pod-events.ts';
 import type { ContainerImages, ContainerRequest, PodSetup, RuntimeContainerConfig } from '../../pod/pod-setup.ts';
 import type { Image, ImageService } from '../../runtime-service.ts';
+import { DEFAULT_IMAGE_ADVICE } from './process-images.ts';
 
-interface ProcessPodSetupOptions {
+export interface HostImageOptions {
+  /** `--host-images`. */
+  readonly hostImages?: readonly string[] | undefined;
+  /** `--image-advice`. */
+  readonly imageAdvice?: string | undefined;
+}
+
+interface ProcessPodSetupOptions extends HostImageOptions {
   readonly images: ImageService;
   readonly inputs: ContainerInputs;
   readonly recorder: PodRecorder;
@@ -61,10 +70,17 @@ export class ProcessPodSetup implements PodSetup {
     return { ...inputs.config, mounts: [...volumeMounts, ...deviceMounts, ...otherMounts] };
   }
 
+  /** Every kind of container passes here before it is created, so a refused one runs no command, probe or hook. */
   async #ensureImage({ container, emit }: ContainerRequest): Promise<Image> {
-    const { images } = this.#options;
+    const { images, hostImages = [], imageAdvice = DEFAULT_IMAGE_ADVICE } = this.#options;
     const { image = '', command = [] } = container;
-    // A command runs a program of the host, so the image is only a label.
+    const field = refusedField(container, hostImages);
+    if (field !== undefined) {
+      const message =
+        `The process runtime cannot run the container's ${field} in the image ${JSON.stringify(image)}. To run it on the host, without isolation, ` +
+        `${command.length > 0 ? `set the image to "${HOST_IMAGE}", or ` : ''}start the cluster with --host-images ${parseImage(image).name}. ${imageAdvice}`;
+      throw startFailure(emit, 'ErrImageNeverPull', new Error(message));
+    }
     if (command.length > 0) return { id: image };
     const present = await images.imageStatus(image);
     if (present !== undefined) {
@@ -72,8 +88,6 @@ export class ProcessPodSetup implements PodSetup {
       emit({ type: 'Normal', reason: 'Pulled', message });
       return present;
     }
-    const message = `Container image ${JSON.stringify(image)} is not present with pull policy of Never`;
-    if (container.imagePullPolicy === 'Never') throw startFailure(emit, 'ErrImageNeverPull', new Error(message));
     try {
       await images.pullImage(image);
       return { id: image };

@@ -4,6 +4,7 @@ import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import { commandFile } from '../../base/installation.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { spawnSupervisor } from '../../daemon/background.ts';
+import { refusedWorkloadsWarning } from '../../daemon/nodes/refused-workloads.ts';
 import { findUnit } from '../../host/systemd/installed-unit.ts';
 import { componentCommand } from '../../process/component-command.ts';
 import type { ProcessStatus } from '../../process/managed-process.ts';
@@ -262,5 +263,7 @@ export async function upgradeMachine(
   await using probe = topology && (await HealthProbe.open(topology));
   const warning = topology && probe && (await memoryWarning(topology, probe));
   if (warning !== undefined) context.print(warning);
+  const refused = topology && (await refusedWorkloadsWarning(topology, context));
+  if (refused !== undefined) context.print(`${refused}\nContainers that are already running continue until they exit.`);
   return 0;
 }
