@@ -5,6 +5,7 @@
 
 # Each variable is the flag of `naru up` with that name. `npm run docs` generates these two lists.
 x-options: &options
+  NARU_HOST_IMAGES: ${NARU_HOST_IMAGES:-}
   NARU_TLS_SAN: ${NARU_TLS_SAN:-}
   NARU_DISABLE: ${NARU_DISABLE:-}
   NARU_CNI: ${NARU_CNI:-bridge}
