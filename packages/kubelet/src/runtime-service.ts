@@ -447,6 +447,8 @@ export interface RuntimeService extends AsyncDisposable {
   portForward?(podSandboxId: string, port: number): Promise<Duplex>;
   /** Makes the runtime open a new log file after the current one was rotated. */
   reopenContainerLog(containerId: string): Promise<void>;
+  /** Not in CRI. Only a runtime that writes the logs itself can hold output back. */
+  limitLogs?(limit: LogLimit): void;
   /** CRI's GetContainerEvents. The listener must not throw. Returns a function that unsubscribes. */
   onContainerEvent(listener: (event: ContainerEvent) => void): () => void;
 }
@@ -506,4 +508,11 @@ export interface PodNetwork {
   tearDownPod(podSandboxId: string): Promise<void>;
   /** Why pods cannot get an address yet, or undefined when they can. */
   notReadyReason(): string | undefined;
+}
+
+/** A running container's output waits while its log file has `bytesMax`. */
+export interface LogLimit {
+  readonly bytesMax: number;
+  /** Called repeatedly until the log is reopened. */
+  readonly onFull: (containerId: string, logPath: string) => void;
 }

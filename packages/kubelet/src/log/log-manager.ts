@@ -32,6 +32,14 @@ export const defaultLogRotation: LogRotationPolicy = {
   intervalMs: 10_000,
 };
 
+/**
+ * How far a log may exceed `maxBytes` between two checks, if the runtime can limit it. The names of rotated files allow one rotation
+ * per second, so this also bounds a container's rate.
+ */
+const OVERSHOOT_FACTOR = 4;
+/** Keeps a tiny `maxBytes` from stalling containers. */
+const LIMIT_BYTES_MIN = 1 << 20;
+
 interface LogManagerOptions extends Partial<LogRotationPolicy> {
   readonly runtime: RuntimeService;
   readonly clock: Clock;
@@ -73,13 +81,17 @@ async function compress(path: string, signal: AbortSignal): Promise<void> {
  */
 export class LogManager {
   readonly #options: LogManagerOptions & LogRotationPolicy;
+  /** The ids of the containers whose logs are being rotated. */
+  readonly #rotating = new Set<string>();
 
   constructor(options: LogManagerOptions) {
     this.#options = { ...defaultLogRotation, ...options };
   }
 
   start(): void {
-    const { clock, logger, signal, intervalMs } = this.#options;
+    const { runtime, clock, logger, signal, intervalMs, maxBytes } = this.#options;
+    const bytesMax = Math.max(OVERSHOOT_FACTOR * maxBytes, LIMIT_BYTES_MIN);
+    runtime.limitLogs?.({ bytesMax, onFull: (id, path) => void this.#rotate(id, path) });
     const tick = (): void => {
       if (signal.aborted) return;
       this.rotateAll()
@@ -91,19 +103,24 @@ export class LogManager {
 
   /** A failure is logged, and does not affect the other containers' logs. */
   async rotateAll(): Promise<void> {
-    const { runtime, logger, maxWorkers } = this.#options;
+    const { runtime, maxWorkers } = this.#options;
     const limit = concurrencyLimit(maxWorkers);
     const running = (await runtime.listContainers()).filter(
       ({ state, logPath }) => state === 'CONTAINER_RUNNING' && logPath !== '',
     );
-    await Promise.all(
-      running.map(
-        async ({ id, logPath }) =>
-          await limit(async () => await this.#rotateIfLarge(id, logPath)).catch((error: unknown) =>
-            logger.warn({ err: error, path: logPath }, 'failed to rotate container log'),
-          ),
-      ),
-    );
+    await Promise.all(running.map(async ({ id, logPath }) => await limit(async () => await this.#rotate(id, logPath))));
+  }
+
+  async #rotate(id: string, path: string): Promise<void> {
+    if (this.#rotating.has(id)) return;
+    this.#rotating.add(id);
+    try {
+      await this.#rotateIfLarge(id, path);
+    } catch (error) {
+      this.#options.logger.warn({ err: error, path }, 'failed to rotate container log');
+    } finally {
+      this.#rotating.delete(id);
+    }
   }
 
   async #rotateIfLarge(id: string, path: string): Promise<void> {
@@ -118,6 +135,7 @@ export class LogManager {
     if (!stats.isFile() || stats.size < maxBytes) return;
     const now = new Date(clock.now()).toISOString();
     const renamed = `${path}.${now.replaceAll(/[-:]|\..*/gu, '').replace('T', '-')}`;
+    if (existsSync(renamed)) return;
     renameSync(path, renamed);
     try {
       await runtime.reopenContainerLog(id);

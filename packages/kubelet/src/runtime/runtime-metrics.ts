@@ -33,7 +33,7 @@ export function measuredRuntime(runtime: RuntimeService, metrics: KubeletMetrics
       const member: unknown = Reflect.get(target, name);
       if (typeof member !== 'function') return member;
       const call = (...args: unknown[]): unknown => Reflect.apply(member, target, args);
-      if (typeof name === 'symbol' || name === 'onContainerEvent') return call;
+      if (typeof name === 'symbol' || name === 'onContainerEvent' || name === 'limitLogs') return call;
       return async (...args: unknown[]) => await measureCall(metrics, name, async () => await call(...args));
     },
   });

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { existsSync, globSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { eventually, FastForwardClock } from '@naru/testkit';
+import { gunzipSync } from 'node:zlib';
+import { silentLogger } from '@naru/component';
+import { eventually, FastForwardClock, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { LogManager } from '../../src/log/log-manager.ts';
 import { readProcStat } from '../../src/runtime/process/proc-stat.ts';
 import { containerConfig, exited, logLines, processesWith, runtimeFixture } from '../support/runtime-fixture.ts';
 
@@ -89,6 +92,28 @@ await t.test('a process that has escaped its container cannot keep writing to th
   await exited(container.runtime, container.id);
   t.ok(sizeOf(container.logPath) + container.backlog() < 5 * MIB);
   await container.runtime[Symbol.asyncDispose]();
+});
+
+await t.test('a log is rotated before the next periodic check if it grows fast, and no line is lost', async (t) => {
+  const lines = 3 * 1024;
+  const container = await startGated('rotated', `seq -f %01023.0f ${lines}; exec sleep 600`);
+  const { runtime, logPath } = container;
+  const stop = new AbortController();
+  const policy = { maxBytes: MIB / 4, maxFiles: 10, intervalMs: 3_600_000 };
+  const clock = new VirtualClock();
+  new LogManager({ ...policy, runtime, clock, logger: silentLogger(), signal: stop.signal }).start();
+  container.go();
+  const texts = await eventually(async () => {
+    await clock.advance(1000);
+    const paths = [...globSync(`${logPath}.*`).toSorted(), logPath];
+    const read = paths.map((path) => (path.endsWith('.gz') ? gunzipSync(readFileSync(path)) : readFileSync(path)));
+    assert.equal(Buffer.concat(read).toString().split(' stdout F ').length - 1, lines);
+    return read;
+  });
+  for (const { length } of texts) t.ok(length < 1.25 * MIB, `a file has ${length} bytes`);
+  stop.abort();
+  await runtime.removePodSandbox(container.sandboxId);
+  await runtime[Symbol.asyncDispose]();
 });
 
 await t.test('a slow attached client blocks the container, and gets all output', async (t) => {

@@ -81,19 +81,21 @@ export class LogPump {
   }
 
   /**
-   * Moves the available output. Returns `more` if it hit the byte limit, `idle` if it has caught up, and `ended` at end of
-   * output.
+   * Moves the available output. Returns `more` if it hit the byte limit, `full` if the log has `logBytesMax`, `idle` if it has
+   * caught up, and `ended` at end of output.
    */
-  pump(): 'more' | 'idle' | 'ended' {
+  pump(logBytesMax = Infinity): 'more' | 'full' | 'idle' | 'ended' {
     this.#open();
     // Checked before reading, so that output written just before the exit is not missed.
     const drained = existsSync(join(this.#dir, 'drained'));
+    // The output of an exited container is bounded, and its log is no longer rotated.
+    const isFull = this.#logBytes >= logBytesMax && !existsSync(join(this.#dir, 'exit'));
     let hasMore = false;
     const before = this.#progress();
     try {
       for (const stream of streams) {
         this.#limitBacklog(stream);
-        if (this.#pumpStream(stream, drained) === 'more') hasMore = true;
+        if (!isFull && this.#pumpStream(stream, drained) === 'more') hasMore = true;
       }
     } finally {
       // Output that the log cannot take, as on a full disk, is dropped, so that the container continues.
@@ -103,6 +105,7 @@ export class LogPump {
         this.#deleteBefore(stream, Math.min(...[this.#positions[stream], ...readers].map(({ segment }) => segment)));
       }
     }
+    if (isFull) return 'full';
     if (hasMore) return 'more';
     return drained ? 'ended' : 'idle';
   }

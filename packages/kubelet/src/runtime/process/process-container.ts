@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { messageOf, type Cancel, type Clock, type Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { RuntimeError } from '../../errors.ts';
-import type { Attachment, ContainerEventType, ContainerStatus } from '../../runtime-service.ts';
+import type { Attachment, ContainerEventType, ContainerStatus, LogLimit } from '../../runtime-service.ts';
 import { endInput, openInput, readOutput, type AttachmentOptions } from './attachment.ts';
 import { TerminalResizer } from './terminal-size.ts';
 import { readExit, readJson, readStarted, runScript, writeJson, type ContainerRecord } from './container-record.ts';
@@ -34,7 +34,7 @@ const ATTACH_POLL_MS = 250;
 /** The exit code reported when the real one is unknown, as upstream. */
 const UNKNOWN_EXIT_CODE = 137;
 const START_FAILED_EXIT_CODE = 128;
-/** The retry interval after the log could not be written. */
+/** The retry interval while the log is full or cannot be written. */
 const LOG_RETRY_MS = 1_000;
 const REMOVE_ATTEMPTS_MAX = 10;
 
@@ -47,6 +47,7 @@ interface ProcessContainerOptions {
   readonly access: VolumeAccess;
   /** Finds script(1), which allocates TTYs. Without it, containers get no TTY. */
   readonly findTerminal: () => Promise<string | undefined>;
+  readonly logLimit: () => LogLimit | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly onEvent: (type: ContainerEventType) => void;
@@ -221,6 +222,7 @@ export class ProcessContainer implements Disposable {
   reopenLog(): void {
     this.check();
     this.#pump.reopen();
+    this.#scheduleCheck();
   }
 
   status(): ContainerStatus {
@@ -370,8 +372,13 @@ export class ProcessContainer implements Disposable {
   #pumpLog(): void {
     if (this.#logEnded) return;
     try {
-      const result = this.#pump.pump();
+      const limit = this.#exit === undefined ? this.#options.logLimit() : undefined;
+      const result = this.#pump.pump(limit?.bytesMax);
       if (result === 'more') this.#scheduleCheck();
+      if (result === 'full') {
+        this.#scheduleCheck(LOG_RETRY_MS);
+        limit?.onFull(this.#record.id, this.#record.logPath);
+      }
       const exit = this.#exit;
       // A shim that was killed never writes the `drained` marker.
       const overdue = exit !== undefined && this.#options.clock.now() - exit.at > EXIT_TIMEOUT_MS;

@@ -14,6 +14,7 @@ import {
   type ExecProcess,
   type ExecSyncResponse,
   type LabelFilter,
+  type LogLimit,
   type PodNetwork,
   type PodSandbox,
   type PodSandboxConfig,
@@ -65,6 +66,7 @@ export class ProcessRuntime implements RuntimeService {
   readonly #links: MountLinks;
   readonly #usage = new ProcessUsage();
   readonly #bootId = pidNamespaceId();
+  #logLimit: LogLimit | undefined;
 
   constructor(options: ProcessRuntimeOptions) {
     this.#options = options;
@@ -251,6 +253,10 @@ export class ProcessRuntime implements RuntimeService {
     this.#container(containerId).reopenLog();
   }
 
+  limitLogs(limit: LogLimit): void {
+    this.#logLimit = limit;
+  }
+
   onContainerEvent(listener: (event: ContainerEvent) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -317,6 +323,7 @@ export class ProcessRuntime implements RuntimeService {
       clock,
       logger,
       bootId: this.#bootId,
+      logLimit: () => this.#logLimit,
       findTerminal: async () => await this.#findTerminal(),
       onEvent: (type: ContainerEvent['type']) => {
         const record = this.#containers.get(id)?.record;
