@@ -30,12 +30,18 @@ await t.test('pods and workloads whose image a process node cannot run get a war
 
 await t.test('a command that would run on the host gets a warning; the built-in image gets none', async (t) => {
   const spec = {
-    initContainers: [{ name: 'init', image: 'alpine', command: ['true'] }],
+    initContainers: [
+      { name: 'init', image: 'alpine', command: ['true'] },
+      { name: 'own', image: 'host', command: ['true'] },
+    ],
     containers: [{ name: 'web', image: 'naru.dev/hello:2' }],
   };
   const warnings = await warningsOf({ resource: pods, object: newPod(spec) });
-  t.equal(warnings.length, 2);
-  t.match(warnings[0], /^container "init" will run its command directly on the host.* ignores the image "alpine"/u);
+  t.match(warnings, [
+    /^container "init" will not start .* unless --host-images has the image "alpine"/u,
+    /^container "own" will run its command directly on the host/u,
+    ADVICE,
+  ]);
 });
 
 await t.test('there is no warning where no process node can get the pod', async (t) => {

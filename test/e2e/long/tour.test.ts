@@ -127,7 +127,7 @@ await t.test('every command of the tour works', async (t) => {
     ...(await commandsOf('docs/reference/store.md', 'etcdctl')),
   ];
   if (commands.some((each) => each.includes('examples/apps')))
-    throw new Error('examples/apps would run commands on the host');
+    throw new Error('examples/apps do not run on process nodes');
   for (const command of commands) {
     const [, expected] = outputs.find(([each]) => each.test(command)) ?? [];
     if (expected !== undefined) t.match(await shows(command, expected), expected, command);
@@ -156,14 +156,14 @@ await t.test('the examples answer at their ClusterIP and Ingress', async (t) => 
   t.notMatch(await type('kubectl get events -A --field-selector=reason=FailedToOpenPort'), /service\/kube/u);
 });
 
-await t.test('kubectl warns about images that do not run or are ignored', async (t) => {
+await t.test('kubectl warns about images that do not run', async (t) => {
   t.match(
     await type('kubectl create deployment nginx --image=nginx'),
     /^Warning: container "nginx" will not start.*\nWarning: To run images, .* --data-dir \.naru-images$/mu,
   );
   t.match(
     await type('kubectl run a --image=alpine --restart=Never --command -- true'),
-    /^Warning: .*ignores the image "alpine"/mu,
+    /^Warning: .*unless --host-images has the image "alpine"/mu,
   );
 });
 

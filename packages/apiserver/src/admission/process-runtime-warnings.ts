@@ -67,18 +67,20 @@ function limitsOf(container: Container, hostPaths: ReadonlyMap<string, string | 
   const { image = '', command = [], args = [], stdin, volumeMounts = [] } = container;
   const quoted = JSON.stringify(image);
   const limits: string[] = [];
-  if (parseImage(image).name !== HELLO_IMAGE) {
-    if (command.length === 0) {
-      // Without --command, `kubectl run -- sh` sets only the arguments.
-      const hint =
-        args.length > 0 || stdin === true
-          ? '. To run a program of the host instead, set the command, as in `kubectl run ... --command -- sh`'
-          : '';
-      return [`will not start on nodes that use the process runtime, which cannot run the image ${quoted}${hint}`];
-    }
+  const { name: imageName } = parseImage(image);
+  if (command.length > 0)
     limits.push(
-      `will run its command directly on the host, without isolation: the process runtime ignores the image ${quoted}`,
+      imageName === 'host'
+        ? `will run its command directly on the host, without isolation: the process runtime ignores the image ${quoted}`
+        : `will not start on nodes that use the process runtime, unless --host-images has the image ${quoted}. Its command then runs directly on the host`,
     );
+  else if (imageName !== HELLO_IMAGE) {
+    // Without --command, `kubectl run -- sh` sets only the arguments.
+    const hint =
+      args.length > 0 || stdin === true
+        ? '. To run a program of the host instead, set the image and the command, as in `kubectl run ... --image=host --command -- sh`'
+        : '';
+    return [`will not start on nodes that use the process runtime, which cannot run the image ${quoted}${hint}`];
   }
   const paths = volumeMounts
     .filter(({ name, mountPath }) => mountPath !== TOKEN_MOUNT_PATH && mountPath !== hostPaths.get(name))

@@ -9,7 +9,10 @@ export const isForNodes = ({ passTo }: OptionRow): boolean => /^(?:kubelet|kube-
 /** Whether a machine that joins the control plane starts with the value of the machine that created its token. */
 export const isInherited = (row: OptionRow): boolean => row.isShared ?? (row.passTo !== undefined && !isForNodes(row));
 
-export const joinRows = optionTable.filter((row) => isForNodes(row) || (row.passTo !== undefined && !row.isShared));
+/** A joined machine is never a process node. */
+export const joinRows = optionTable.filter(
+  (row) => row.option !== 'hostImages' && (isForNodes(row) || (row.passTo !== undefined && !row.isShared)),
+);
 
 export const joinOptionFlags: FlagTable = Object.fromEntries(
   joinRows.map((row) => {

@@ -134,6 +134,7 @@ function addonProblems(options: ClusterOptions): readonly Problem[] {
     cni === 'none' &&
       (runtime === 'process' || runtime === 'hollow') &&
       '--cni none requires a runtime that runs images; see `naru doctor`',
+    options.hostImages && runtime !== 'process' && '--host-images requires --runtime process',
     options.localVolumeDir &&
       runtime === 'hollow' &&
       '--local-volume-dir cannot be used with hollow nodes, which store no volumes',
