@@ -5,7 +5,10 @@ import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { reservePortBase } from '@naru/testkit';
 import { formatTable } from '../src/base/terminal.ts';
+import { caCertHash } from '../src/membership/joining/discovery.ts';
+import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
+import { writePublic } from '../src/pki/pem-files.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';
@@ -59,7 +62,13 @@ await t.test('a data directory holds either a cluster or one joined node', async
   const network = { podCidr: '', serviceCidr: '', loadBalancerCidr: '', nodeCidr: '', dnsServiceIp: '' };
   const node = { nodeName: 'a', nodeIp: '192.0.2.2', labels: [], network };
   await saveJoinOptions({ ...node, dataDir: join(cwd, 'node'), server });
-  await refused('join', `${otherServer} --data-dir=node`, new RegExp(`has already joined ${server};`, 'u'));
+  const authority = async (): Promise<string> => (await CertificateAuthority.create('ca')).pem.cert;
+  const [next, own, foreign] = [await authority(), await authority(), await authority()];
+  await writePublic(join(cwd, 'node', 'pki', 'ca.crt'), next + own);
+  const move = (ca: string): string => `${otherServer} --ca-hash=${caCertHash(ca)} --data-dir=node`;
+  await refused('join', move(foreign), new RegExp(`belongs to the cluster at ${server}, which has another CA`, 'u'));
+  // A server with a CA that the node trusts passes, so the join reaches the next check.
+  await refused('join', move(own), /^this host does not meet the requirements/u);
   await refused('up', '--data-dir=node', /belongs to a node that joined a cluster on another host/u);
 });
 
