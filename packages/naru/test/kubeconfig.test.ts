@@ -107,7 +107,7 @@ await t.test("merge and reset keep the user's entries, comments, mode and symbol
   t.notOk(existsSync(b.dataDir));
   renameSync(a.dataDir, join(home, 'moved'));
   await runCommand(['reset', '--data-dir=moved'], { cwd: home });
-  t.equal(readFileSync(config, 'utf8'), USERS_FILE);
+  t.equal(readFileSync(config, 'utf8'), USERS_FILE.replace('work # careful', "'' # careful"));
   t.ok(lstatSync(config).isSymbolicLink());
   t.equal(statSync(config).mode & 0o777, 0o640);
 });
@@ -133,7 +133,7 @@ await t.test("merge follows kubectl's rules for a KUBECONFIG list, and updates t
   t.same(contextsIn(join(home, '.kube', 'config')), [name]);
 });
 
-await t.test('a removal restores the earlier context, and never selects that of a later file', slow, async (t) => {
+await t.test('a removal clears the current context, and never selects another cluster', slow, async (t) => {
   const fileOf = (name: string): string =>
     encodeYaml({ contexts: [{ name, context: { cluster: name } }], 'current-context': name });
   const home = t.testdir({ staging: fileOf('staging'), prod: fileOf('prod') });
@@ -142,19 +142,11 @@ await t.test('a removal restores the earlier context, and never selects that of 
   const [a, b] = [await clusterIn(home, 'a'), await clusterIn(home, 'b')];
   const select = (name: string): void => writeFileSync(first, encodeYaml({ ...read(first), 'current-context': name }));
 
-  await a.naru('kubeconfig merge --switch-context=false', env);
-  select(a.name);
-  t.match(await a.naru('kubeconfig remove', env), /no context is current; select one/u);
-  t.equal(read(first)['current-context'], a.name, 'an empty value would select prod');
-
-  for (const [earlier, reported] of [
-    ['', 'prod'],
-    ['staging', 'staging'],
-  ] as const) {
+  for (const earlier of ['', 'staging']) {
     select(earlier);
     await runCommand(['kubeconfig', 'merge', a.admin], { cwd: home, env });
-    t.match(await a.naru('kubeconfig remove', env), new RegExp(`the current context is ${reported}$`, 'u'));
-    t.equal(read(first)['current-context'], earlier);
+    t.match(await a.naru('kubeconfig remove', env), /no context is current; select one/u);
+    t.equal(read(first)['current-context'], a.name, 'an empty value would select prod');
   }
 
   await a.naru('kubeconfig merge', env);
@@ -162,9 +154,9 @@ await t.test('a removal restores the earlier context, and never selects that of 
   t.match(await a.naru('kubeconfig remove', env), /the current context is prod$/u, 'a later choice stays');
 
   select('staging');
-  for (const { naru } of [a, b, b]) await naru('kubeconfig merge', env);
-  await a.naru('reset');
-  t.match(await b.naru('reset'), /the current context is staging$/mu, 'a context that is gone is skipped');
+  for (const { naru } of [a, b]) await naru('kubeconfig merge', { KUBECONFIG: 'staging' });
+  t.match(await b.naru('reset'), /no context is current; select one/u);
+  t.equal(read(first)['current-context'], '');
   t.equal(readFileSync(join(home, 'prod'), 'utf8'), fileOf('prod'));
 });
 

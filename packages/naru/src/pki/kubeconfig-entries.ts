@@ -40,39 +40,6 @@ export function withoutEntries(config: Kubeconfig, name: string): Kubeconfig {
   };
 }
 
-/** The history is in the context itself, so it survives a rename, and needs no data directory. */
-const HISTORY_EXTENSION = 'naru.dev/previous-contexts';
-const HISTORY_MAX = 8;
-
-interface Extension {
-  readonly name?: unknown;
-  readonly extension?: { readonly names?: unknown };
-}
-
-function extensionsOf(context: unknown): readonly (Extension | null)[] {
-  const extensions = (context as { readonly extensions?: unknown } | undefined)?.extensions;
-  return Array.isArray(extensions) ? (extensions as Extension[]) : [];
-}
-
-/** The contexts that were current before a merged one, the latest first. */
-export function historyOf({ contexts }: Pick<Kubeconfig, 'contexts'>, contextName: string): readonly string[] {
-  const context = contexts.find(({ name }) => name === contextName)?.context;
-  const names = extensionsOf(context).find((each) => each?.name === HISTORY_EXTENSION)?.extension?.names;
-  return Array.isArray(names) ? names.filter((each) => typeof each === 'string') : [];
-}
-
-export function withHistory(config: Kubeconfig, contextName: string, history: readonly string[]): Kubeconfig {
-  const names = [...new Set(history)].slice(0, HISTORY_MAX);
-  const contexts = config.contexts.map((entry) => {
-    if (entry.name !== contextName) return entry;
-    const extensions = extensionsOf(entry.context).filter((each) => each?.name !== HISTORY_EXTENSION);
-    if (names.length > 0) extensions.push({ name: HISTORY_EXTENSION, extension: { names } });
-    const isUnchanged = names.length === 0 && historyOf(config, contextName).length === 0;
-    return isUnchanged ? entry : { ...entry, context: { ...entry.context, extensions } };
-  });
-  return { ...config, contexts };
-}
-
 /** The contexts of a KUBECONFIG list. The first file that sets a current context decides. */
 export const combined = (
   configs: readonly Kubeconfig[],
@@ -83,17 +50,9 @@ export const combined = (
 
 /** The current-context of file `index` of a KUBECONFIG list, once the entries of `name` are removed. */
 export function contextAfterRemoval(configs: readonly Kubeconfig[], index: number, name: string): string | undefined {
-  const all = combined(configs);
-  const removed = new Set([name, ...contextsOf(all, name)]);
-  const current = configs[index]?.['current-context'];
+  const removed = new Set([name, ...contextsOf(combined(configs), name)]);
+  const [current, ...later] = configs.slice(index).map((each) => each['current-context']);
   if (current === undefined || !removed.has(current)) return current;
-  const previous = historyOf(all, current).find(
-    (each) => !removed.has(each) && all.contexts.some((entry) => entry.name === each),
-  );
-  const inherited = configs
-    .slice(index + 1)
-    .map((each) => each['current-context'])
-    .find((each) => each && !removed.has(each));
-  // An empty value selects a later file's context. Unless the user had that one, the removed name stays, and kubectl refuses to run.
-  return previous === inherited ? '' : (previous ?? current);
+  // An empty value would select a later file's context. With the removed name, kubectl refuses to run.
+  return later.some((each) => each && !removed.has(each)) ? current : '';
 }

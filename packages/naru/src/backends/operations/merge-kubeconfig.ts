@@ -13,9 +13,7 @@ import {
   combined,
   contextAfterRemoval,
   contextsOf,
-  historyOf,
   withEntries,
-  withHistory,
   withoutEntries,
 } from '../../pki/kubeconfig-entries.ts';
 import { damagedCredentials } from '../../pki/pem-files.ts';
@@ -102,12 +100,8 @@ async function merge(
   context.print(`merged the context ${contextName} into ${file}`);
   if (process.platform !== 'win32' && ((await stat(file)).mode & 0o044) !== 0)
     context.remark(`warning: other users may be able to read the admin's key; run: chmod 600 ${pathWord(file)}`);
-  const before = combined(all.map(({ config }) => config));
-  const previous = before['current-context'];
+  const previous = combined(all.map(({ config }) => config))['current-context'];
   if (!request.switchesContext || previous === contextName) return;
-  // The previous context may be that of another cluster, which is deleted first.
-  const history = previous === '' ? [] : [previous, ...historyOf(before, previous)];
-  await update(file, (config) => withHistory(config, contextName, history));
   await update(primary, (config) => ({ ...config, 'current-context': contextName }));
   context.print(`it is now the current context${previous === '' ? '' : `, instead of ${previous}`}`);
 }
@@ -121,7 +115,7 @@ const readAll = async (paths: readonly string[]): Promise<readonly Kubeconfig[]>
   );
 
 /**
- * Removes a cluster's entries from `targets`, and goes back to the earlier context.
+ * Removes a cluster's entries from `targets`. It selects no other context, because the next command would go to that cluster.
  * @param paths the KUBECONFIG list that has the targets
  * @returns whether anything was removed
  */
