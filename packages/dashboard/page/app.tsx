@@ -57,7 +57,7 @@ function Banner({ cluster, connection }: ReturnType<typeof useCluster>): JSX.Ele
     return (
       <div class="banner">
         <p>{t.unauthorized}</p>
-        <Command command="npx naru dashboard" />
+        <Command command="naru dashboard" />
         <Command command="docker compose exec naru naru dashboard" />
       </div>
     );

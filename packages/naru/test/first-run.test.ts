@@ -1,4 +1,5 @@
 // What a new user is told: the version, the runtime's limits, and commands that work where they are typed.
+import { globSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,24 +25,33 @@ await t.test('naru --version prints the version of the package as its second wor
   t.equal(await printed({ ...process.env, PATH: dir }), `naru ${version}\n`, 'without git');
 });
 
-await t.test('npx is suggested only where it finds this naru, and never with sudo', async (t) => {
+await t.test('messages name this naru by its path unless the PATH has it, and never use npx', async (t) => {
   const script = join(root, 'bin', 'naru.mjs');
   const [bin, npmBin] = [join(dir, 'bin'), join(dir, 'node_modules', '.bin')];
   for (const each of [bin, npmBin]) {
     await mkdir(each, { recursive: true });
     await writeFile(join(each, 'naru'), '', { mode: 0o755 });
   }
-  t.equal(invocation({ cwd: root, env: {} }), 'npx naru');
+  t.equal(invocation({ cwd: root, env: {} }), script);
   t.equal(invocation({ cwd: dir, env: {} }), script);
   t.equal(invocation({ cwd: dir, env: { PATH: bin } }), 'naru');
   t.equal(invocation({ cwd: dir, env: { PATH: npmBin } }), script, 'only npm scripts have that directory on the PATH');
   t.equal(invocation({ cwd: root, env: { SUDO_USER: 'ann' } }), `sudo ${process.execPath} ${script}`);
   t.equal(invocation({ cwd: dir, env: { SUDO_USER: 'ann', PATH: bin } }), 'sudo naru');
-  t.equal(invocation({ cwd: root, env: { PATH: bin } }), 'npx naru', 'the PATH has another naru');
+  t.equal(invocation({ cwd: root, env: { PATH: bin } }), script, 'the PATH has another naru');
   const links = join(dir, 'links');
   await mkdir(links);
   await symlink(script, join(links, 'naru'));
   t.equal(invocation({ cwd: root, env: { PATH: links } }), 'naru', 'the PATH has a link to this one');
+});
+
+await t.test('no message, dashboard page or example tells users to run naru with npx', async (t) => {
+  const files = globSync(['packages/{naru,dashboard}/{src,page}/**/*.*', 'examples/**/*.*'], { cwd: root });
+  t.ok(files.includes(join('packages', 'dashboard', 'page', 'app.tsx')));
+  t.same(
+    files.filter((each) => readFileSync(join(root, each), 'utf8').includes('npx naru')),
+    [],
+  );
 });
 
 await t.test('the banner names the runtime, and low ports only where they cannot be bound', (t) => {

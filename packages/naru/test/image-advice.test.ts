@@ -7,20 +7,21 @@ import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';
 
+const naru = join(root, 'bin', 'naru.mjs');
 const context = { cwd: root, dataDir: join(root, '.naru'), env: {} };
 
 await t.test('a cluster without images is given a complete command for a runtime of this host', async (t) => {
   t.equal(
     imageAdvice(defaultOptions, context, () => ({ name: 'containerd', isInstalled: true })),
-    'To run images, stop this cluster and run: npx naru up --runtime containerd --egress --data-dir .naru-images',
+    `To run images, stop this cluster and run: ${naru} up --runtime containerd --egress --data-dir .naru-images`,
   );
   t.equal(
     imageAdvice({ runtime: 'hollow', portBase: 7000 }, { ...context, dataDir: '/my data/a' }, () => ({
       name: 'docker',
       isInstalled: false,
     })),
-    'To run images, set up what `npx naru doctor --runtime docker` lists, then stop this cluster and run: ' +
-      "npx naru up --runtime docker --port-base 7000 --data-dir '/my data/a-images'",
+    `To run images, set up what \`${naru} doctor --runtime docker\` lists, then stop this cluster and run: ` +
+      `${naru} up --runtime docker --port-base 7000 --data-dir '/my data/a-images'`,
   );
 });
 
@@ -37,7 +38,7 @@ await t.test('container nodes get advice only without egress', async (t) => {
   const options = { ...defaultOptions, runtime: 'containerd' } as const;
   t.match(
     imageAdvice(options, { ...context, dataDir: '/a' }),
-    /no egress.* run: npx naru up --egress --data-dir \/a$/u,
+    /no egress.* run: \S+\/bin\/naru\.mjs up --egress --data-dir \/a$/u,
   );
   t.equal(imageAdvice({ ...options, egress: true }, context), undefined);
   t.equal(imageAdvice({ ...options, runtime: 'remote' }, context), undefined);

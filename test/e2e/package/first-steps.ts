@@ -6,10 +6,10 @@ import type { Installation } from './installation.ts';
 
 /** What a new user does with the package's examples and the dashboard. @param banner the output of `naru up` */
 export async function testFirstSteps(t: Test, installation: Installation, banner: string): Promise<void> {
-  const { naru, packageDir, portBase } = installation;
+  const { packageDir, portBase } = installation;
   t.match(banner, /^ready in /mu);
-  t.equal(banner.includes('npx'), naru.startsWith('npx'), 'npx is suggested only in a project that has naru');
-  t.match(banner, /^To run images, .*: (?:npx )?\S*naru\S* up --runtime (?:docker|containerd)/mu);
+  t.notMatch(banner, /\bnpx /u, 'in another directory, npx would fetch an unrelated package');
+  t.match(banner, /^To run images, .*: \S*naru\S* up --runtime (?:docker|containerd)/mu);
   t.equal(
     /^Warning: (To run images.*)/mu.exec(
       await installation.sh('kubectl create deployment nginx --image=nginx --dry-run=server 2>&1'),
@@ -27,7 +27,9 @@ export async function testFirstSteps(t: Test, installation: Installation, banner
   t.equal(await installation.sh('kubectl exec deployment/hello -- echo from inside'), 'from inside\n');
 
   const [, dashboard, token] = /^dashboard: (\S+)#token=(\S+)$/mu.exec(banner) ?? [];
-  t.match(await installation.sh(`curl -sf ${dashboard}page.mjs`), /Kill the leader/u);
+  const page = await installation.sh(`curl -sf ${dashboard}page.mjs`);
+  t.match(page, /Kill the leader/u);
+  t.notMatch(page, /\bnpx /u);
   await installation.sh(`curl -sf --oauth2-bearer '${token}' --json '{}' ${dashboard}api/example/deploy
     kubectl rollout status -n naru-demo deployment/hello --timeout=120s`);
   // Each pod is a process, which the remaining steps do not need.

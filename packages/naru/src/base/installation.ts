@@ -35,8 +35,8 @@ const script = join(root, 'bin', 'naru.mjs');
 const scriptAsRoot = `sudo ${pathWord(process.execPath)} ${pathWord(script)}`;
 
 /**
- * The command that runs this naru from `cwd`, for use in messages. It is `npx naru` only where npx finds it locally: naru is not
- * published on npm, so anywhere else npx would fetch and run an unrelated package.
+ * The command that runs this naru, for use in messages. It never uses npx: users also type it in other directories, where npx would
+ * fetch and run an unrelated package of the same name.
  */
 export function invocation({ cwd, env }: { readonly cwd: string; readonly env: NodeJS.ProcessEnv }): string {
   // Ignore node_modules/.bin: npm adds it to PATH for scripts, but the user's shell does not have it.
@@ -44,9 +44,10 @@ export function invocation({ cwd, env }: { readonly cwd: string; readonly env: N
   const found = findProgram('naru', path.join(delimiter));
   const isOnPath = found !== undefined;
   if (env['SUDO_USER'] !== undefined) return isOnPath ? 'sudo naru' : scriptAsRoot;
-  if (isOnPath && realpathSync(found) === script) return 'naru';
-  if (root === cwd || root === join(cwd, 'node_modules', 'naru')) return 'npx naru';
-  return isOnPath ? 'naru' : pathWord(script);
+  // Beside a checkout or a project's dependency, the naru on the PATH may be another version.
+  const isLocal = root === cwd || root === join(cwd, 'node_modules', 'naru');
+  if (isOnPath && (!isLocal || realpathSync(found) === script)) return 'naru';
+  return process.platform === 'win32' ? `node ${pathWord(script)}` : pathWord(script);
 }
 
 /** An error message unless the supervisor, which needs Unix signals and sockets, runs on the platform. */
