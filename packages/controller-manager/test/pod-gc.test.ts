@@ -18,11 +18,14 @@ async function start(answer: () => readonly [code: number, text: string]): Promi
   return running;
 }
 
-async function addPod(running: Running, name: string, phase: string, finalizers: string[] = []): Promise<void> {
+/** @param owner the controller's `APIVERSION KIND`, or '' for none */
+async function addPod(running: Running, name: string, phase: string, owner = 'apps/v1 ReplicaSet'): Promise<void> {
+  const [apiVersion = '', kind = ''] = owner.split(' ');
+  const ownerReferences = owner === '' ? [] : [{ apiVersion, kind, name: 'owner', uid: 'owner', controller: true }];
   const pod = await running.client.create(pods, {
     apiVersion: 'v1',
     kind: 'Pod',
-    metadata: { name, namespace: 'default', finalizers },
+    metadata: { name, namespace: 'default', ownerReferences },
     spec: { nodeName: 'a', containers: [] },
   });
   const lastTransitionTime = formatTime(running.clock.now());
@@ -32,25 +35,30 @@ async function addPod(running: Running, name: string, phase: string, finalizers:
 const namesOf = async (running: Running): Promise<readonly string[]> =>
   (await running.pods()).map(({ metadata }) => metadata.name + (metadata.deletionTimestamp ? ' (terminating)' : ''));
 
-await t.test('pod GC deletes terminated pods while the cluster is above its memory budget', async (t) => {
-  let usedBytes = 1000;
-  await using running = await start(() => [
-    200,
-    `naru_object_quota_bytes{storage="memory"} 1000\nnaru_object_quota_used_bytes{storage="memory"} ${usedBytes}\n`,
-  ]);
-  await addPod(running, 'done', 'Succeeded');
-  await addPod(running, 'evicted', 'Failed');
-  await addPod(running, 'job', 'Succeeded', ['batch.kubernetes.io/job-tracking']);
-  await addPod(running, 'runs', 'Running');
-  await running.clock.advance(2 * PERIOD_MS - 5000);
-  t.strictSame(await namesOf(running), ['done', 'evicted', 'job', 'runs']);
-  usedBytes++;
-  await addPod(running, 'recent', 'Failed');
-  await running.clock.advance(5000);
-  t.strictSame(await namesOf(running), ['job (terminating)', 'recent', 'runs']);
-  await running.clock.advance(PERIOD_MS);
-  t.strictSame(await namesOf(running), ['job (terminating)', 'runs']);
-});
+await t.test(
+  'above the memory budget, pod GC deletes only the terminated pods that a controller replaces',
+  async (t) => {
+    let usedBytes = 1000;
+    await using running = await start(() => [
+      200,
+      `naru_object_quota_bytes{storage="memory"} 1000\nnaru_object_quota_used_bytes{storage="memory"} ${usedBytes}\n`,
+    ]);
+    await addPod(running, 'bare', 'Failed', '');
+    await addPod(running, 'custom', 'Failed', 'example.com/v1 ReplicaSet');
+    await addPod(running, 'done', 'Succeeded', 'v1 ReplicationController');
+    await addPod(running, 'evicted', 'Failed');
+    await addPod(running, 'job', 'Failed', 'batch/v1 Job');
+    await addPod(running, 'runs', 'Running');
+    await running.clock.advance(2 * PERIOD_MS - 5000);
+    t.strictSame(await namesOf(running), ['bare', 'custom', 'done', 'evicted', 'job', 'runs']);
+    usedBytes++;
+    await addPod(running, 'recent', 'Failed');
+    await running.clock.advance(5000);
+    t.strictSame(await namesOf(running), ['bare', 'custom', 'job', 'recent', 'runs']);
+    await running.clock.advance(PERIOD_MS);
+    t.strictSame(await namesOf(running), ['bare', 'custom', 'job', 'runs']);
+  },
+);
 
 for (const [server, answer] of [
   ['has no budget', [200, 'apiserver_current_inflight_requests 1\n']],

@@ -1,5 +1,5 @@
 /** Selects the pods to garbage collect. */
-import { parseTime, wellKnownTaints, type Node, type Pod, type Stored } from '@naru/api';
+import { controllerOf, parseTime, wellKnownTaints, type Node, type Pod, type Stored } from '@naru/api';
 import { finishedMs, isPodTerminal } from '../pod/plan/pod-state.ts';
 
 /** How long a full cluster keeps a terminated pod, so that a client that polls can read its result. */
@@ -37,12 +37,21 @@ export function planPodGc(
   return [...doomed].map(([pod, reason]) => ({ pod, reason }));
 }
 
-/** The pods to delete if the cluster is above its memory budget. A Job's finalizer keeps its pods until they are counted. */
+/**
+ * The pods to delete if the cluster is above its memory budget: those that their controller replaces and leaves behind. Any other
+ * terminated pod, such as a Job's, may have the only record of a result.
+ */
 export function planFullClusterGc(pods: readonly Stored<Pod>[], nowMs: number): readonly GcCandidate[] {
   return pods
-    .filter((pod) => isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined)
+    .filter((pod) => isPodTerminal(pod) && isReplica(pod) && pod.metadata.deletionTimestamp === undefined)
     .filter((pod) => nowMs - finishedMs(pod) >= TERMINATED_KEPT_MS)
     .map((pod) => ({ pod, reason: 'memory-budget' }));
+}
+
+/** StatefulSets and DaemonSets delete their terminated pods themselves. */
+function isReplica(pod: Pod): boolean {
+  const owner = controllerOf(pod);
+  return ['apps/v1/ReplicaSet', 'v1/ReplicationController'].includes(`${owner?.apiVersion}/${owner?.kind}`);
 }
 
 function isOutOfService({ spec, status }: Node): boolean {

@@ -12,7 +12,7 @@ const QUARANTINE_MS = 40_000;
 
 /**
  * Deletes pods of deleted nodes, terminating pods that are unscheduled or on out-of-service nodes, and the oldest terminated pods
- * beyond the threshold. Above the memory budget, it deletes all terminated pods.
+ * beyond the threshold. Above the memory budget, it also deletes the terminated pods of ReplicaSets and ReplicationControllers.
  */
 export class PodGcController implements ControlLoop {
   readonly #context: ControllerContext;
