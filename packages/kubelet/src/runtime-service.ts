@@ -429,8 +429,8 @@ export interface RuntimeService extends AsyncDisposable {
   containerStatus(containerId: string): Promise<ContainerStatus>;
   /** Returns the resource usage of all running containers. */
   listContainerStats(): Promise<readonly ContainerStats[]>;
-  /** Returns the size of the writable layers of exited containers, as far as the runtime reports it. */
-  exitedLayerBytes?(filter: LabelFilter): Promise<number>;
+  /** Returns the disk usage of the writable layers of exited containers, as far as the runtime reports it. */
+  exitedLayerUsage?(filter: LabelFilter): Promise<{ readonly bytes: number; readonly inodes: number }>;
   /** Returns the statistics of the ready sandboxes, by pod uid. It omits those that the runtime cannot measure. */
   listPodSandboxStats?(): Promise<ReadonlyMap<string, SandboxStats>>;
   /** Runs a command to completion. Rejects with code `deadline-exceeded` after `timeoutSeconds`; 0 means no timeout. */

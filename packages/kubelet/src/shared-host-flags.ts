@@ -21,7 +21,7 @@ export const sharedHostFlags = {
     type: 'boolean',
     default: false,
     description:
-      'When disk space is short, evict only pods that use at least a tenth of the threshold. For a disk that other nodes or programs fill too.',
+      'When disk space or inodes are short, evict only pods that use at least a tenth of the threshold. For a disk that other nodes or programs fill too.',
   },
   'add-node-host-entry': {
     type: 'boolean',

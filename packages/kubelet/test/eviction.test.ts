@@ -63,7 +63,7 @@ await t.test('eviction thresholds are quantities or percentages', (t) => {
 await t.test('pods within their requests are evicted last, and critical and static pods never', (t) => {
   const candidates: readonly Candidate[] = [
     { pod: pod('modest', { request: '100Mi' }), usage: usage('modest', 90) },
-    { pod: pod('greedy'), usage: usage('greedy', 50), storageBytes: MI },
+    { pod: pod('greedy'), usage: usage('greedy', 50), diskUsage: MI },
     { pod: pod('greedier'), usage: usage('greedier', 60) },
     { pod: pod('important', { priority: 10 }), usage: usage('important', 500) },
     { pod: pod('critical', { priority: 2_000_000_000 }), usage: usage('critical', 900) },
@@ -211,7 +211,7 @@ await t.test('on a shared disk, only large pods are evicted, and the reserve is 
       pods: [],
     }),
     storage: async () => ({ emptyDirs: new Map([['cache', 9 * MI]]), containers: new Map() }),
-    exitedBytes: async ({ metadata }) => (metadata.name === 'crashed' ? 900 * MI : 0),
+    exitedUsage: async ({ metadata }) => (metadata.name === 'crashed' ? 900 * MI : 0),
     reserve: { create: async () => void steps.push('create'), release: async () => void steps.push('release') },
     reclaimDisk: async () => {},
     warn: () => {},
@@ -226,6 +226,50 @@ await t.test('on a shared disk, only large pods are evicted, and the reserve is 
   available = 200 * MI;
   await manager.synchronize();
   t.same(steps, ['evict crashed', 'release', 'create']);
+});
+
+await t.test('when inodes run out, the pods that use the most are evicted, and small ones are spared', async (t) => {
+  const filesOf = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, i) => [i, '']));
+  const dir = t.testdir({ small: filesOf(1), volume: filesOf(30), layer: {}, crashed: {} });
+  const active = new Set(['small', 'layer', 'volume', 'crashed']);
+  const evicted: string[] = [];
+  const layer = usage('layer', 0);
+  const clock = new VirtualClock();
+  const manager = new EvictionManager({
+    policy: {
+      thresholds: parseThresholds(['nodefs.inodesFree<5%']),
+      transitionMs: 0,
+      maxPodGraceSeconds: 0,
+      sparesSmallPods: true,
+    },
+    observe: async () => ({ 'nodefs.inodesFree': { available: 0, capacity: 2000 } }),
+    pods: () =>
+      Array.from(active, (name) => ({
+        pod: { ...pod(name), spec: { containers: [{ name: 'c' }], volumes: [{ name, emptyDir: {} }] } },
+        get isActive() {
+          return active.has(name);
+        },
+        evict: () => active.delete(name) && evicted.push(name),
+      })),
+    usage: async () => ({
+      node: { name: 'n', startedAt: 0, timestamp: 0, cpuSeconds: 0, workingSetBytes: 0, availableBytes: 0 },
+      pods: [{ ...layer, containers: layer.containers.map((each) => ({ ...each, writableLayerInodes: 20 })) }],
+    }),
+    storage: async (pod, used, unit) => {
+      const access = new VolumeAccess({ rootDir: dir, clock });
+      return await readStorageUsage(pod, used, { access, emptyDir: (name) => join(dir, name), logs: dir }, unit);
+    },
+    exitedUsage: async ({ metadata }, unit) => (metadata.name === 'crashed' && unit === 'inodes' ? 40 : 0),
+    reclaimDisk: async () => {},
+    warn: () => {},
+    onPressure: () => {},
+    clock,
+    logger: silentLogger(),
+    signal: new AbortController().signal,
+  });
+  for (let i = 0; i < 4; i++) await manager.synchronize();
+  t.same(evicted, ['crashed', 'volume', 'layer']);
+  t.equal(manager.pressure.disk, true);
 });
 
 /** Bytes that take their full size on a file system with compression. */
@@ -271,12 +315,17 @@ await t.test('pods that exceed their ephemeral storage limits are evicted', asyn
       node: { name: 'n', startedAt: 0, timestamp: 0, cpuSeconds: 0, workingSetBytes: 0, availableBytes: 0 },
       pods: pods.map(({ metadata }) => usage(metadata.name ?? '', 1)),
     }),
-    storage: async (pod, used) =>
-      await readStorageUsage(pod, used, {
-        access: new VolumeAccess({ rootDir: dir, clock: systemClock }),
-        emptyDir: (name) => join(dir, name),
-        logs: join(dir, 'logs'),
-      }),
+    storage: async (pod, used, unit) =>
+      await readStorageUsage(
+        pod,
+        used,
+        {
+          access: new VolumeAccess({ rootDir: dir, clock: systemClock }),
+          emptyDir: (name) => join(dir, name),
+          logs: join(dir, 'logs'),
+        },
+        unit,
+      ),
     reclaimDisk: async () => {},
     warn: () => {},
     onPressure: () => {},

@@ -14,14 +14,18 @@ function kubeletOf(runtime: 'containerd' | 'process'): ProcessSpec {
   return processes.find(({ role }) => role === 'kubelet') as ProcessSpec;
 }
 
-await t.test('container nodes get a disk threshold that suits the disk, unless the user has set one', async (t) => {
-  const thresholdOf = (bytes: number, ...settings: readonly string[]): string | undefined =>
-    diskThresholdArgs(configure(kubeletOf('containerd'), settings), bytes)[0]?.replace('--eviction-hard=', '');
-  t.equal(thresholdOf(16 * GB), 'nodefs.available<1525Mi');
-  t.equal(thresholdOf(1000 * GB), 'nodefs.available<2100Mi');
-  t.equal(thresholdOf(1000 * GB, 'kubelet.eviction-hard=memory.available<1Gi'), 'nodefs.available<2100Mi');
-  t.equal(thresholdOf(1000 * GB, 'kubelet.eviction-hard=nodefs.available<0%'), undefined);
-  t.equal(thresholdOf(1000 * GB, 'kubelet.eviction-hard='), undefined);
+await t.test('container nodes get thresholds for disk space and inodes, unless the user has set them', async (t) => {
+  const thresholdsOf = (bytes: number, ...settings: readonly string[]): readonly string[] =>
+    diskThresholdArgs(configure(kubeletOf('containerd'), settings), bytes).flatMap(
+      (each) => /^--eviction-hard=(.*)/u.exec(each)?.[1] ?? [],
+    );
+  const [space, inodes] = ['nodefs.available<2100Mi', 'nodefs.inodesFree<5%'];
+  t.same(thresholdsOf(16 * GB), ['nodefs.available<1525Mi', inodes]);
+  t.same(thresholdsOf(1000 * GB), [space, inodes]);
+  t.same(thresholdsOf(1000 * GB, 'kubelet.eviction-hard=memory.available<1Gi'), [space, inodes]);
+  t.same(thresholdsOf(1000 * GB, 'kubelet.eviction-hard=nodefs.available<0%'), [inodes]);
+  t.same(thresholdsOf(1000 * GB, 'kubelet.eviction-hard=nodefs.inodesFree<0%'), [space]);
+  t.same(thresholdsOf(1000 * GB, 'kubelet.eviction-hard='), []);
   t.same(diskThresholdArgs(kubeletOf('process'), 16 * GB), []);
 });
 

@@ -1,5 +1,6 @@
 import type { Clock } from '@naru/component';
 import { runProgram, type ProgramError } from '@naru/node';
+import type { DiskUnit } from '../plan/local-storage.ts';
 import type { DiskUse } from '../runtime-service.ts';
 import type { CallOptions } from '../volume/access/call-queues.ts';
 import type { VolumeAccess } from '../volume/access/volume-access.ts';
@@ -13,8 +14,9 @@ const WAIT_MS = 2000;
 const REST_FACTOR = 10;
 
 /** The disk usage of a directory, without following symlinks or crossing mounts; 0 if it does not exist. */
-export async function diskBytes(dir: string): Promise<number> {
-  return ((await du('-k', [dir])).get(dir) ?? 0) * 1024;
+export async function diskUsage(dir: string, unit: DiskUnit): Promise<number> {
+  const total = (await du(unit === 'bytes' ? '-k' : '--inodes', [dir])).get(dir) ?? 0;
+  return unit === 'bytes' ? total * 1024 : total;
 }
 
 /** Measures a directory that contains external mounts. du accesses their mount points, so it can get stuck. */

@@ -3,6 +3,7 @@ import { messageOf, type Clock, type Logger } from '@naru/component';
 import type { DiskReserve } from '@naru/node';
 import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import {
+  diskUnitOf,
   evictionMessage,
   isCritical,
   isMet,
@@ -14,7 +15,13 @@ import {
   type Pressure,
   type Threshold,
 } from '../plan/eviction.ts';
-import { exceededStorageLimit, storageLimits, totalBytes, type StorageUsage } from '../plan/local-storage.ts';
+import {
+  exceededStorageLimit,
+  storageLimits,
+  totalUsage,
+  type DiskUnit,
+  type StorageUsage,
+} from '../plan/local-storage.ts';
 import type { PodUsage, Usage } from '../plan/usage.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
 
@@ -32,7 +39,7 @@ export interface EvictionPolicy {
   readonly transitionMs: number;
   /** The maximum termination grace period of a pod in a soft eviction. */
   readonly maxPodGraceSeconds: number;
-  /** Whether a pod that uses less than a tenth of a disk space threshold is spared, because others fill the disk too. */
+  /** Whether a pod that uses less than a tenth of a threshold for disk space or inodes is spared, because others fill the disk too. */
   readonly sparesSmallPods?: boolean;
 }
 
@@ -43,9 +50,9 @@ export interface EvictionManagerOptions {
   readonly observe: () => Promise<Observations>;
   readonly pods: () => readonly EvictablePod[];
   readonly usage: () => Promise<Usage>;
-  readonly storage: (pod: Stored<Pod>, usage: PodUsage | undefined) => Promise<StorageUsage>;
-  /** The space that a pod's exited containers take. One that fills the disk usually crashes. */
-  readonly exitedBytes?: (pod: Stored<Pod>) => Promise<number>;
+  readonly storage: (pod: Stored<Pod>, usage: PodUsage | undefined, unit: DiskUnit) => Promise<StorageUsage>;
+  /** The disk usage of a pod's exited containers. One that fills the disk usually crashes. */
+  readonly exitedUsage?: (pod: Stored<Pod>, unit: DiskUnit) => Promise<number>;
   /** Space for the runtime, which cannot stop a container on a full disk. */
   readonly reserve?: Pick<DiskReserve, 'create' | 'release'> | undefined;
   /** Frees disk space by deleting the containers of finished pods and unused images, before any pod is evicted. */
@@ -60,7 +67,7 @@ export interface EvictionManagerOptions {
   readonly signal: AbortSignal;
 }
 
-const isDiskSpace = ({ signal }: Threshold): boolean => signal.endsWith('fs.available');
+const isDiskSpace = ({ signal }: Threshold): boolean => diskUnitOf(signal) === 'bytes';
 
 /** Monitors the node's resources, and evicts pods one at a time while an eviction threshold is met. */
 export class EvictionManager {
@@ -151,7 +158,7 @@ export class EvictionManager {
     if (limited.length === 0) return;
     const usageOf = await this.#usage();
     for (const each of limited) {
-      const storage = await this.#storage(each.pod, usageOf(each.pod));
+      const storage = await this.#storage(each.pod, usageOf(each.pod), 'bytes');
       const exceeded = exceededStorageLimit(each.pod, storage);
       if (exceeded === undefined) continue;
       each.evict({ message: exceeded.message }, 0);
@@ -165,16 +172,16 @@ export class EvictionManager {
   }
 
   /** Counts a pod that cannot be measured as using no storage, so that other pods can still be evicted. */
-  async #storage(pod: Stored<Pod>, usage: PodUsage | undefined): Promise<StorageUsage> {
-    return await this.#options.storage(pod, usage).catch((error: unknown) => {
+  async #storage(pod: Stored<Pod>, usage: PodUsage | undefined, unit: DiskUnit): Promise<StorageUsage> {
+    return await this.#options.storage(pod, usage, unit).catch((error: unknown) => {
       this.#options.logger.warn({ err: messageOf(error) }, 'failed to measure the ephemeral storage of a pod');
       return { emptyDirs: new Map(), containers: new Map() };
     });
   }
 
-  async #diskBytes(pod: Stored<Pod>, usage: PodUsage | undefined): Promise<number> {
-    const exited = await this.#options.exitedBytes?.(pod).catch(() => 0);
-    return totalBytes(await this.#storage(pod, usage)) + (exited ?? 0);
+  async #diskUsage(pod: Stored<Pod>, usage: PodUsage | undefined, unit: DiskUnit): Promise<number> {
+    const exited = await this.#options.exitedUsage?.(pod, unit).catch(() => 0);
+    return totalUsage(await this.#storage(pod, usage, unit)) + (exited ?? 0);
   }
 
   #setPressure(pressure: Pressure): void {
@@ -188,7 +195,8 @@ export class EvictionManager {
     const { policy, observe, pods, reclaimDisk, warn, logger } = this.#options;
     warn('EvictionThresholdMet', `Attempting to reclaim ${threshold.signal.replace(/\..*/u, '')}`);
     let observations = before;
-    if (threshold.signal.includes('fs.')) {
+    const unit = diskUnitOf(threshold.signal);
+    if (unit !== undefined) {
       await reclaimDisk();
       observations = await observe();
       if (!isMet(threshold, observations)) return;
@@ -196,13 +204,13 @@ export class EvictionManager {
     const observation = observations[threshold.signal];
     const active = pods().filter(({ isActive }) => isActive);
     const usageOf = await this.#usage();
-    const spares = policy.sparesSmallPods === true && isDiskSpace(threshold) && observation !== undefined;
-    const bytesMin = spares ? SMALL_POD_SHARE * limitOf(threshold, observation) : 0;
+    const spares = policy.sparesSmallPods === true && unit !== undefined && observation !== undefined;
+    const usageMin = spares ? SMALL_POD_SHARE * limitOf(threshold, observation) : 0;
     const candidates: Candidate[] = [];
     for (const { pod } of active) {
       const usage = usageOf(pod);
-      const storageBytes = isDiskSpace(threshold) ? await this.#diskBytes(pod, usage) : 0;
-      if (storageBytes >= bytesMin) candidates.push({ pod, usage, storageBytes });
+      const diskUsage = unit === undefined ? 0 : await this.#diskUsage(pod, usage, unit);
+      if (diskUsage >= usageMin) candidates.push({ pod, usage, diskUsage });
     }
     const [first] = rankForEviction(candidates, threshold.signal);
     if (first === undefined || observation === undefined) {

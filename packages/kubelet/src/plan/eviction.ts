@@ -1,6 +1,6 @@
 /** Node-pressure eviction: thresholds, and the ranking of pods (pkg/kubelet/eviction). */
 import { canonicalQuantity, parseQuantity, podRequests, type Pod } from '@naru/api';
-import { EPHEMERAL_STORAGE } from './local-storage.ts';
+import type { DiskUnit } from './local-storage.ts';
 import { isStaticPod } from './static-pod.ts';
 import type { PodUsage } from './usage.ts';
 
@@ -13,6 +13,12 @@ const signals = {
   'pid.available': 'pids',
 } as const;
 export type Signal = keyof typeof signals;
+
+/** Undefined unless the signal is about a file system. */
+export function diskUnitOf(signal: Signal): DiskUnit | undefined {
+  if (signals[signal] === 'inodes') return 'inodes';
+  return signals[signal] === 'ephemeral-storage' ? 'bytes' : undefined;
+}
 
 export interface Threshold {
   readonly signal: Signal;
@@ -91,8 +97,8 @@ export function pressureOf(met: readonly Threshold[]): Pressure {
 export interface Candidate {
   readonly pod: Pod;
   readonly usage: PodUsage | undefined;
-  /** The pod's ephemeral storage usage, measured only for disk space signals. */
-  readonly storageBytes?: number;
+  /** The pod's ephemeral storage usage, in the unit of the signal. It is measured only for file system signals. */
+  readonly diskUsage?: number;
 }
 
 const memoryOf = ({ usage }: Candidate): number =>
@@ -107,10 +113,8 @@ const priorityOf = ({ pod }: Candidate): number => pod.spec?.priority ?? 0;
  */
 export function rankForEviction(candidates: readonly Candidate[], signal: Signal): readonly Candidate[] {
   const resource = signals[signal];
-  const excess = (each: Candidate): number => {
-    if (resource === 'memory') return memoryOf(each) - requestedOf(each, resource);
-    return resource === EPHEMERAL_STORAGE ? (each.storageBytes ?? 0) - requestedOf(each, resource) : 0;
-  };
+  const excess = (each: Candidate): number =>
+    (resource === 'memory' ? memoryOf(each) : (each.diskUsage ?? 0)) - requestedOf(each, resource);
   return candidates
     .filter(({ pod }) => !isCritical(pod))
     .toSorted(

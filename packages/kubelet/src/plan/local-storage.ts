@@ -3,7 +3,9 @@ import { allContainers, parseQuantity, podLimits, type Pod, type Quantity } from
 
 export const EPHEMERAL_STORAGE = 'ephemeral-storage';
 
-/** A pod's ephemeral storage usage in bytes. */
+export type DiskUnit = 'bytes' | 'inodes';
+
+/** A pod's ephemeral storage usage, in one `DiskUnit`. */
 export interface StorageUsage {
   /** Disk-backed emptyDir volumes, by volume name. */
   readonly emptyDirs: ReadonlyMap<string, number>;
@@ -20,8 +22,8 @@ interface StorageLimit {
   readonly message: string;
 }
 
-export function totalBytes({ emptyDirs, containers }: StorageUsage): number {
-  return [...emptyDirs.values(), ...containers.values()].reduce((sum, bytes) => sum + bytes, 0);
+export function totalUsage({ emptyDirs, containers }: StorageUsage): number {
+  return [...emptyDirs.values(), ...containers.values()].reduce((sum, each) => sum + each, 0);
 }
 
 /** A pod's storage limits in the order that upstream checks them: emptyDirs, the whole pod, containers. */
@@ -36,7 +38,7 @@ export function storageLimits(pod: Pod): readonly StorageLimit[] {
   const total = podLimits(pod.spec).get(EPHEMERAL_STORAGE);
   if (total !== undefined) {
     const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${total.toString()}. `;
-    limits.push({ signal: 'ephemeralpodfs.limit', limit: total, used: totalBytes, message });
+    limits.push({ signal: 'ephemeralpodfs.limit', limit: total, used: totalUsage, message });
     for (const { name, resources } of allContainers(pod.spec)) {
       const limit = parseQuantity(resources?.limits?.[EPHEMERAL_STORAGE] ?? 0);
       const own = `Container ${name} exceeded its local ephemeral storage limit "${limit.toString()}". `;

@@ -205,14 +205,12 @@ export function createHostParts(
     devices,
     eviction: {
       observe: async () => observeMachine(rootDir, await imageStore?.imageFolder().catch(() => undefined)),
-      storage: async (pod, usage) =>
-        await readStorageUsage(pod, usage, {
-          access,
-          emptyDir: (name) => volumes.emptyDirPath(pod, name),
-          logs: podLogDir(directories.pods, pod),
-        }),
-      exitedBytes: async ({ metadata }) =>
-        (await runtime.exitedLayerBytes?.({ labelSelector: { [labels.podUid]: metadata.uid } })) ?? 0,
+      storage: async (pod, usage, unit) => {
+        const emptyDir = (name: string): string => volumes.emptyDirPath(pod, name);
+        return await readStorageUsage(pod, usage, { access, emptyDir, logs: podLogDir(directories.pods, pod) }, unit);
+      },
+      exitedUsage: async ({ metadata }, unit) =>
+        (await runtime.exitedLayerUsage?.({ labelSelector: { [labels.podUid]: metadata.uid } }))?.[unit] ?? 0,
       reserve: isolates ? new DiskReserve(join(rootDir, 'eviction.reserve')) : undefined,
     },
     observeNode: (observed) => csiNode.observeNode(observed),

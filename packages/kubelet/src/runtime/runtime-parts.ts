@@ -37,7 +37,7 @@ export interface RuntimeParts extends AsyncDisposable {
   readonly findContainerLog: FindContainerLog;
   readonly devices?: Pick<DeviceManager, 'start' | 'counts'>;
   /** The measurements that eviction needs. Absent if pods use none of the machine's resources. */
-  readonly eviction?: Pick<EvictionManagerOptions, 'observe' | 'storage' | 'exitedBytes' | 'reserve'>;
+  readonly eviction?: Pick<EvictionManagerOptions, 'observe' | 'storage' | 'exitedUsage' | 'reserve'>;
   /** Called when the kubelet's Node is added or updated. */
   observeNode?(node: Stored<Node>): void;
   /** Starts the background loops, which end with the kubelet's signal. */

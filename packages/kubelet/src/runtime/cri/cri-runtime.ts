@@ -200,14 +200,16 @@ export class CriRuntime implements RuntimeService {
     return stats.flatMap((each) => containerStatsOf(each) ?? []);
   }
 
-  async exitedLayerBytes(filter: LabelFilter): Promise<number> {
+  async exitedLayerUsage(filter: LabelFilter): Promise<{ readonly bytes: number; readonly inodes: number }> {
     const request = { filter };
     const { stats } = await this.#call<{ readonly stats: readonly ContainerStatsMessage[] }>(
       'ListContainerStats',
       request,
     );
     const exited = stats.filter((each) => containerStatsOf(each) === undefined);
-    return exited.reduce((sum, { writableLayer }) => sum + (writableLayer?.usedBytes?.value ?? 0), 0);
+    const total = (field: 'usedBytes' | 'inodesUsed'): number =>
+      exited.reduce((sum, { writableLayer }) => sum + (writableLayer?.[field]?.value ?? 0), 0);
+    return { bytes: total('usedBytes'), inodes: total('inodesUsed') };
   }
 
   /** Asks for each sandbox alone, because containerd fails ListPodSandboxStats as a whole while any sandbox is stopping. */
