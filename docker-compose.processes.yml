@@ -33,6 +33,9 @@ x-node: &node
 # Kubelets stop first, while their pods still have the API, the controllers, DNS and Services. Pods get this time minus 30 s.
 x-kubelet: &kubelet
   <<: *node
+  # Docker deletes a container's file system with the container. So a hostPath is either in a volume, or cannot be written.
+  read_only: true
+  tmpfs: [/run, '/tmp:exec']
   stop_grace_period: ${NARU_STOP_TIMEOUT:-150}s
   environment: { <<: *node-options, NARU_STOP_TIMEOUT: '${NARU_STOP_TIMEOUT:-150}' }
   depends_on:
@@ -53,8 +56,18 @@ services:
   cluster-dns: *shared
   metrics-server: *shared
 
-  kubelet-1: { <<: *kubelet, command: [kubelet-1], volumes: ['pki:/naru:ro', 'node-1:/data'] }
-  kubelet-2: { <<: *kubelet, command: [kubelet-2], volumes: ['pki:/naru:ro', 'node-2:/data'] }
+  kubelet-1:
+    {
+      <<: *kubelet,
+      command: [kubelet-1],
+      volumes: ['pki:/naru:ro', 'node-1:/data', 'node-1-mnt:/mnt', 'node-1-srv:/srv', 'node-1-var-lib:/var/lib'],
+    }
+  kubelet-2:
+    {
+      <<: *kubelet,
+      command: [kubelet-2],
+      volumes: ['pki:/naru:ro', 'node-2:/data', 'node-2-mnt:/mnt', 'node-2-srv:/srv', 'node-2-var-lib:/var/lib'],
+    }
   kube-proxy-1: { <<: *node, command: [kube-proxy-1] }
   kube-proxy-2: { <<: *node, command: [kube-proxy-2] }
 
@@ -63,3 +76,11 @@ services:
   kube-proxy: *unused
   node-1: *unused
   node-2: *unused
+
+volumes:
+  node-1-mnt:
+  node-1-srv:
+  node-1-var-lib:
+  node-2-mnt:
+  node-2-srv:
+  node-2-var-lib:

@@ -6,7 +6,29 @@ for mount in $(awk '$3 ~ /^cgroup/ { print $2 }' /proc/mounts); do
   mount -o remount,bind,rw "$mount"
 done
 mount -o remount,rw /sys
+
+# Docker deletes a container's file system with the container, and a hostPath can be anywhere in it. So the root directory moves into
+# the volume. These directories stay in the container: the programs, which an upgrade replaces, and the state that a reboot voids.
+ephemeral=(/etc /opt/naru /tmp /usr /var/cache/naru /var/lib/apt /var/lib/cni /var/lib/dpkg)
+root=/.root
+mkdir -p /naru/host-root $root "${ephemeral[@]}"
+mount --make-private /
+mapfile -t mounts < <(findmnt --raw --noheadings --output TARGET,PARENT | sed -n "s/ $(findmnt --noheadings --output ID / | xargs)$//p")
+mount --bind --make-private /naru/host-root $root
+# It gets the image's directories and links, but none of its files.
+find / -xdev -mindepth 1 \( -type d -o -type l \) -printf '%P\0' \( $(printf -- '-path %s -o ' "${ephemeral[@]}") -false \) -prune |
+  tar --directory / --null --no-recursion --files-from - --create | tar --directory $root --skip-old-files --extract
+for path in "${ephemeral[@]}"; do mount --bind "$path" "$root$path"; done
+for escaped in "${mounts[@]}"; do
+  printf -v path %b "$escaped"
+  [ -e "$root$path" ] || touch "$root$path"
+  mount --rbind "$path" "$root$path"
+done
+pivot_root $root $root$root
+mount --make-rprivate $root
+umount --lazy $root
 mount --make-rshared /
+
 # A v2 cgroup that contains processes cannot enable controllers for its children, so move the processes to a leaf.
 if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
   mkdir -p /sys/fs/cgroup/own

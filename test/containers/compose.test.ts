@@ -8,6 +8,7 @@ import { ComposeProject, NGINX, patiently, ports, published, written } from './c
 import { followReadme } from './compose-readme.ts';
 import { podWithDevice } from './subjects/devices.ts';
 import { BUSYBOX_IMAGE } from './busybox-image.ts';
+import { appendToVolumes } from './volume-writer.ts';
 
 const project = await ComposeProject.open(t);
 const { type, failure, answer, terminal, write, allReady, ready } = project;
@@ -148,6 +149,20 @@ await t.test('pods resolve the host, and naru image reaches both nodes', async (
   await type('kubectl delete pod gpu');
   t.match(await project.naru('image', 'list'), /busybox:1 .* loaded +node-1,node-2$/mu);
   t.match(await project.naru('image', 'remove', 'naru.test/busybox:1'), /^node-1: removed .*\nnode-2: removed /u);
+});
+
+await t.test('hostPath volumes and provisioned volumes keep their data across down and up', async (t) => {
+  const writer = { type, image: BUSYBOX_IMAGE, shell: 'sh', hostPaths: ['/storage', '/mnt/x', '/var/lib/foo'] };
+  await project.loadBusybox();
+  await appendToVolumes(writer, 'before');
+  await type("docker compose exec -T node-1 sh -c 'printf shell- >> /mnt/x/words'");
+  await type('docker compose down && docker compose up --detach --wait');
+  t.strictSame(await appendToVolumes(writer, 'after'), [
+    'before after',
+    'before shell-after',
+    'before after',
+    'before after',
+  ]);
 });
 
 await t.test('without quorum, curl, kubectl and the terminal report the cause', async (t) => {

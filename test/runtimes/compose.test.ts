@@ -19,6 +19,7 @@ import {
   written,
 } from '../containers/compose-project.ts';
 import { followReadme } from '../containers/compose-readme.ts';
+import { appendToVolumes } from '../containers/volume-writer.ts';
 import { killComponents, reboot } from './cluster-faults.ts';
 import { buildImages, Tickets } from './tickets.ts';
 
@@ -237,6 +238,12 @@ await t.test('unprivileged nodes work, and changed sources are rebuilt', async (
   await type('kubectl rollout status deployment/hello --timeout=120s');
   t.match(await answer(published(30_080)), /^hello from hello-/u);
   t.match(await answer(`-H 'host: hello.example' ${ingress}`), /^hello from hello-/u);
+  const writer = { type, image: 'host', shell: 'sh', hostPaths: ['/data/x', '/mnt/x', '/srv/x', '/var/lib/foo'] };
+  await appendToVolumes(writer, 'before');
+  t.match(await failure('docker compose exec -T kubelet-1 mkdir /storage'), /Read-only file system/u);
+  await type('docker compose down');
+  await upAndReady();
+  t.strictSame(await appendToVolumes(writer, 'after'), Array(5).fill('before after'), 'the volumes keep their data');
   await type('docker compose up -d --scale apiserver=3');
   t.equal((await lines('docker compose ps --quiet apiserver')).length, 3);
   t.match(await eventually(async () => await type('kubectl top node node-1'), patiently), /^node-1 +\d+m/mu);

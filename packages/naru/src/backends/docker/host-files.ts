@@ -6,7 +6,8 @@ import { tar } from '../../host/images/oci-archive.ts';
 import { parsePathSetting } from '../../spec/extra-config.ts';
 import { VOLUME_DIR } from './container-spec.ts';
 
-const COPIES_DIR = 'host-files';
+/** In /etc, which stays out of the volume. */
+const COPIES_DIR = 'etc/naru-host-files';
 
 export interface HostFiles {
   /** The flags, with the paths of the copies. */
