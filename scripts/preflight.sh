@@ -2,6 +2,8 @@
 # Runs before all other services of docker-compose.yml. It fails, with a remedy, if the cluster
 # cannot start. It runs in the host's network only to see which ports are in use.
 
+another='To create another cluster and keep this one: run docker compose down --remove-orphans, and set another COMPOSE_PROJECT_NAME in .env'
+
 # The store holds addresses of Services and pods, which differ between the two kinds of node. Only process nodes have kubeconfigs here.
 nodes=${NODES:-images}
 # A restored backup has only the CAs.
@@ -14,7 +16,7 @@ if [ -e /naru/apiserver.crt ]; then
     else
       echo 'To keep it: COMPOSE_FILE=docker-compose.yml docker compose up'
     fi
-    echo 'To delete it: docker compose down --volumes --remove-orphans'
+    echo "$another"
     exit 1
   fi
 fi
@@ -31,7 +33,7 @@ case "$nodes $existing $family" in
     ;;
   *' ipv4' | *' ipv6' | *' dual')
     echo "The existing cluster has the IP family $existing, which cannot change to $family. The only possible change is from ipv4 to dual."
-    echo 'To delete it: docker compose down --volumes --remove-orphans'
+    echo "$another"
     exit 1
     ;;
   *)
@@ -48,7 +50,7 @@ case "$nodes $existing $cni" in
   *' bridge bridge' | 'images none none') ;;
   'images bridge none' | 'images none bridge')
     echo "The existing cluster was created with NARU_CNI=$existing, which cannot change to $cni."
-    echo 'To delete it: docker compose down --volumes --remove-orphans'
+    echo "$another"
     exit 1
     ;;
   *)

@@ -23,7 +23,7 @@ const LOOPBACK_BLOCK = 20;
 const LOOPBACK_API_ADDRESS = `127.${LOOPBACK_BLOCK}.0.1`;
 
 const IMAGE_ADVICE =
-  'To run images, delete this cluster with `docker compose down -v`, remove the override for process nodes, and run: docker compose up';
+  'To run images, stop this cluster with `docker compose down`, remove the override for process nodes, set another COMPOSE_PROJECT_NAME in .env, and run: docker compose up';
 
 interface ComposeSettings {
   readonly dataDir: string;

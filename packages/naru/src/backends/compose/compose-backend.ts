@@ -73,7 +73,7 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
     topology: async () => await Promise.resolve(topology),
     requireRunning: async () => await Promise.resolve(),
     dashboardUrl: async () => await readFile(DASHBOARD_FILE, 'utf8').catch(() => undefined),
-    stopped: () => ({ advice: 'run `docker compose run --rm -T backup > FILE`' }),
+    stopped: () => ({ advice: 'run `(umask 077; docker compose run --rm -T backup > FILE)`' }),
   };
   const imageStores = async () => {
     // Process nodes refuse, and explain why.
@@ -109,13 +109,15 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
     join: instead('add a node service'),
     down: instead('run `docker compose down`'),
     upgrade: instead('update the checkout and run `docker compose up`, which restarts the pods'),
-    reset: instead('run `docker compose down --volumes`'),
+    reset: instead(
+      '`docker compose down` keeps all data, and with --volumes deletes the cluster and the data of all its volumes',
+    ),
     kubeconfig: instead(
       'on the host, run `docker compose cp naru:/naru/admin.kubeconfig .`, and pass that file to this command there',
     ),
     unit: instead('the Docker engine restarts its services'),
     logs: instead('run `docker compose logs SERVICE`'),
-    rotateBackups: instead('run `docker compose run --rm -T backup --full > FILE`'),
+    rotateBackups: instead('run `(umask 077; docker compose run --rm -T backup --full > FILE)`'),
     restore: instead('run `docker compose down`, then `docker compose run --rm -T restore < FILE`'),
     createToken: instead('other hosts cannot join it; add a node service instead'),
     control: async (action) =>

@@ -39,7 +39,7 @@ async function checkKeys({ pki }: Topology, { keys }: Configuration): Promise<vo
     throw otherClusterError(
       'the volume pki',
       differing,
-      'To replace this cluster, run `docker compose down --volumes` and `docker compose run --rm preflight` first.',
+      'Restore it into a new project: set another COMPOSE_PROJECT_NAME in .env, and run `docker compose run --rm preflight` first.',
     );
 }
 
