@@ -7,7 +7,7 @@ import { delimiter, dirname, join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import { eventually, reservePortBase, runProgram } from '@naru/testkit';
 import { defaultNodePorts } from '../../packages/naru/src/backends/docker/container-spec.ts';
-import { ensureImage } from '../../packages/naru/src/backends/docker/image.ts';
+import { baseRecipe, ensureImage } from '../../packages/naru/src/backends/docker/image.ts';
 import { ensureNetwork, overlapsCluster } from '../../packages/naru/src/backends/docker/network.ts';
 import { DockerCli } from '../../packages/naru/src/host/docker-cli.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
@@ -15,6 +15,7 @@ import { containerNetwork } from '../../packages/naru/src/spec/container-network
 import { makeBundles } from '@naru/bundler';
 import { onPath } from '../../scripts/programs.ts';
 import { DockerEngine } from '../containers/docker-engine.ts';
+import { appendToVolumes } from '../containers/volume-writer.ts';
 import { dashboardUrlIn } from '../e2e/browser.ts';
 import { copyNode } from '../e2e/node-copy.ts';
 import { pretendPlatform } from '../e2e/other-platform.ts';
@@ -67,6 +68,7 @@ const failure = async (command: string): Promise<string> => await type(`if ${com
 const answer = async (args: string): Promise<string> =>
   await eventually(async () => await type(`curl -sSf -m 5 ${args}`), patiently);
 const naruOn = (platform: NodeJS.Platform): string => `node ${pretendPlatform(platform).map(quote).join(' ')} bin/naru`;
+const writer = { type, image: 'shell:1', shell: '/bin/bash', hostPaths: ['/data', '/mnt/x', '/var/lib/foo'] };
 const ingress = `http://127.0.0.1:${portBase + 8}/`;
 
 /** Installs the package as npm would on a Mac, so that the launcher cannot use a native module of the host. */
@@ -168,7 +170,13 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
 });
 
 await t.test('the credentials and the commands work on the host', async (t) => {
-  t.strictSame(await readdir(join(home, '.naru')), ['admin.kubeconfig', 'admin.pem', 'docker.json', 'monitoring.pem']);
+  t.strictSame(await readdir(join(home, '.naru')), [
+    '.gitignore',
+    'admin.kubeconfig',
+    'admin.pem',
+    'docker.json',
+    'monitoring.pem',
+  ]);
   const { uid, mode } = await stat(join(home, '.naru', 'admin.pem'));
   t.strictSame([uid, mode & 0o777], [NOBODY, 0o600]);
   const nodes = `https://127.0.0.1:${portBase + 3}/api/v1/nodes`;
@@ -223,14 +231,17 @@ await t.test('a second cluster runs concurrently, launched as on macOS and with 
 });
 
 await t.test('a restart of the engine restarts the running cluster, and not the stopped one', async (t) => {
+  await appendToVolumes(writer, 'first');
   await type('kubectl create configmap before-backup; naru backup cluster.db; kubectl create configmap after-backup');
   await engine.restart();
   t.match(await answer(ingress), NGINX);
   t.equal(await type("docker ps --format '{{.Names}}'"), `${await nameOf('.naru')}\n`);
   const name = await nameOf('second');
+  await type(`docker run --rm --network=none --volume=${name}:/naru ${baseRecipe().tag} rm -rf /naru/cluster/backups`);
   t.match(
     await type(`${naruOn('darwin')} reset --data-dir second`),
-    containing(`, including any scheduled backups\ndeleted ${home}/second\n`),
+    containing(`deleted the Docker volume ${name}\ndeleted ${home}/second\n`),
+    'a reset leaves nothing of a cluster without volumes and backups',
   );
   t.notMatch(await type('docker ps -a; docker volume ls; docker network ls'), name);
 });
@@ -259,6 +270,9 @@ await t.test('a new version starts in the foreground on the restored volume', as
   const configMaps = await type('kubectl --kubeconfig moved/admin.kubeconfig get configmaps');
   t.ok(configMaps.includes('before-backup') && !configMaps.includes('after-backup'), configMaps);
   t.match(await answer(ingress), NGINX);
+  await shell.type(`export KUBECONFIG=${join(home, 'moved', 'admin.kubeconfig')}`);
+  t.strictSame(await appendToVolumes(writer, 'second'), Array(4).fill('first second'), 'the volumes keep their data');
+  await type('naru backup --rotate --data-dir moved');
   await up.interrupt();
   t.match(up.shown, /stopping…/u);
   t.equal(
@@ -267,10 +281,31 @@ await t.test('a new version starts in the foreground on the restored volume', as
   );
 });
 
-await t.test('a flag that only the cluster can check fails the start, and reset removes everything', async (t) => {
+await t.test('a flag that only the cluster can check fails the start', async (t) => {
   t.match(await failure('naru up --data-dir moved --detach --kv 3'), /--kv cannot be changed/u);
   t.equal(await type('docker ps -q'), '');
-  await type('naru reset --data-dir moved');
+});
+
+await t.test('a reset keeps the volumes and the backups, and a restore finds them', async (t) => {
+  await type(`docker cp ca.crt ${await nameOf('moved')}:/naru/`);
+  const output = await type('naru reset --data-dir moved');
+  t.match(output, /^ {2}\/naru\/ca\.crt$/mu);
+  t.match(output, /^ {2}\/naru\/cluster\/node-1\/local-volumes\/pvc-/mu);
+  t.match(output, containing(writer.hostPaths.map((each) => `  /naru/host-root${each.replace('/x', '')}\n`).join('')));
+  t.strictSame(await readdir(join(home, 'moved')), ['.gitignore', 'docker.json']);
+  const [, restore = 'false'] = /^ {2}(naru restore .*)$/mu.exec(output) ?? [];
+  await type(`${restore}; naru up --data-dir moved --detach --timeout=5m; naru load shell:1 --data-dir moved`);
+  t.strictSame(await appendToVolumes(writer, 'third'), Array(4).fill('first second third'));
+});
+
+await t.test('reset --volumes keeps only the backups, and the printed command removes everything', async (t) => {
+  const output = await type('naru reset --volumes --data-dir moved');
+  const volume = `--volume=${await nameOf('moved')}:/naru`;
+  const files = await type(`docker run --rm --network=none ${volume} ${baseRecipe().tag} find /naru -type f`);
+  t.match(files, /^\/naru\/cluster\/backups\/.*\.tar$/mu);
+  t.notMatch(files, /words|ca\.crt/u);
+  const [, remove = 'false'] = /^ {2}(docker volume rm .*)$/mu.exec(output) ?? [];
+  t.match(await type(remove), containing(`deleted ${home}/moved\n`));
   t.equal(await type('docker ps -aq; docker volume ls -q; docker network ls -q --filter driver=bridge'), '');
 });
 

@@ -1,9 +1,11 @@
 // The launcher of `--runtime docker`, with a script in place of `docker`. test/runtimes/docker-runtime.test.ts uses a real engine.
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
-import { saveRecord } from '../src/backends/docker/cluster-record.ts';
+import { slow } from '@naru/testkit/scale';
+import { runProgram } from '@naru/testkit';
+import { readRecord, saveRecord } from '../src/backends/docker/cluster-record.ts';
 import { capabilities, defaultNodePorts, publishFlags } from '../src/backends/docker/container-spec.ts';
 import { collectHostFiles } from '../src/backends/docker/host-files.ts';
 import { missingForDocker } from '../src/backends/docker/requirements.ts';
@@ -103,6 +105,38 @@ await t.test('an engine that is down, or lacks the volume, changes nothing', asy
   const other = await host(t, `[ $1 = info ] && echo {} && exit; echo "Error: No such $1: $3" >&2; exit 1`);
   await other.create();
   await t.rejects(other.naru('up'), /has no volume naru-0123abcd.*docker context use/u);
+});
+
+await t.test('a reset deletes the Docker volume only if nothing is left in it', slow, async (t) => {
+  const script = `case "$*" in
+    container*|network*) echo 'No such object' >&2; exit 1;;
+    *inspect*) echo '[{}]';;
+    *'naru reset'*) echo "$*" | grep -o 'volumes=[a-z]*'; [ ! -e fails ];;
+    run*) cat remains;;
+    'volume rm'*) touch removed;;
+  esac`;
+  const { naru, cwd, dataDir, create } = await host(t, script);
+  await create();
+  await writeFile(join(dataDir, 'admin.pem'), 'key');
+  await writeFile(join(cwd, 'fails'), '');
+  await t.rejects(naru('reset'), /reset is incomplete/u);
+  await rm(join(cwd, 'fails'));
+  await writeFile(join(cwd, 'remains'), 'cluster\n');
+  t.match(await naru('reset'), /^volumes=false\nkept the Docker volume .*\n {2}docker volume rm naru-0123/u);
+  t.strictSame([await readdir(dataDir), await readRecord(dataDir)], [['docker.json'], { name: NAME, dataDir }]);
+  t.notOk(existsSync(join(cwd, 'removed')));
+  await writeFile(join(cwd, 'remains'), '');
+  t.match(await naru('reset --volumes'), /^volumes=true\ndeleted the Docker volume/u);
+  t.strictSame([existsSync(join(cwd, 'removed')), existsSync(dataDir)], [true, false]);
+});
+
+await t.test('Git ignores the copied credentials', async (t) => {
+  const { naru, cwd, create } = await host(t, `echo '[{"State":{"Running":true}}]'`);
+  await create();
+  await naru('status');
+  const git = async (...args: readonly string[]): Promise<string> => (await runProgram('git', args, { cwd })).stdout;
+  await git('init');
+  t.match(await git('status', '--short', '--ignored', '--untracked-files', '.naru'), /^(?:!! \.naru\/.*\n){5}$/u);
 });
 
 await t.test('an interrupted backup keeps the previous file', async (t) => {

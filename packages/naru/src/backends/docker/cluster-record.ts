@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { validate } from '@naru/component/configuration';
 import { files } from '../../spec/data-dir-layout.ts';
-import type { AddressRanges } from '../../spec/options.ts';
+import { backupSettings, type AddressRanges } from '../../spec/options.ts';
+import { hasKeptVolumes, removeGitignore } from '../../state/data-dir.ts';
 import { dockerFileSchema } from '../../state/options-file-schema.ts';
 
 const RECORD_FILE = 'docker.json';
@@ -25,7 +26,7 @@ export interface ClusterRecord {
   readonly name: string;
   /** The real path of the data directory at the last start. It tells a copy of the directory from the original. */
   readonly dataDir: string;
-  /** Set once the cluster has been ready. */
+  /** Set once the cluster has been ready or restored, and until it is reset. */
   readonly options?: LaunchOptions;
 }
 
@@ -39,7 +40,7 @@ export async function readRecord(dataDir: string): Promise<ClusterRecord> {
   });
   try {
     const record = validate(dockerFileSchema, JSON.parse(text), { source });
-    // `naru reset` deletes the volume of this name.
+    // `naru reset` empties the volume of this name.
     if (!/^naru-[\da-f]{8}$/u.test(record.name)) throw new Error('name: must be naru- and 8 hexadecimal digits');
     return record;
   } catch (cause) {
@@ -60,7 +61,7 @@ export async function saveRecord(dataDir: string, record: ClusterRecord): Promis
 export function newRecord(dataDir: string): ClusterRecord {
   if ([files.cluster, files.joinedNode, files.composeNodes].some((each) => existsSync(join(dataDir, each))))
     throw new UsageError(
-      `--runtime cannot be changed: ${dataDir} belongs to a cluster with another runtime; choose another --data-dir, or delete the cluster with \`naru reset\``,
+      `--runtime cannot be changed: ${dataDir} belongs to a cluster with another runtime; choose another --data-dir`,
     );
   const inTheWay = credentialFiles.filter((each) => existsSync(join(dataDir, each)));
   if (inTheWay.length > 0)
@@ -77,9 +78,15 @@ export async function findOriginal(dataDir: string, record: ClusterRecord): Prom
   return (await realpath(record.dataDir)) === (await realpath(dataDir)) ? undefined : record.dataDir;
 }
 
-/** Deletes naru's files, and then the directory unless it is a link, the working directory or not empty. @returns the result, in words */
+export async function removeCredentials(dataDir: string): Promise<void> {
+  for (const name of credentialFiles) await rm(join(dataDir, name), { force: true });
+}
+
+/** Deletes the record, and then the directory unless it is a link, the working directory or not empty. @returns the result, in words */
 export async function removeRecord(dataDir: string, cwd: string): Promise<string> {
-  for (const name of [...credentialFiles, RECORD_FILE]) await rm(join(dataDir, name), { force: true });
+  // An earlier cluster with another runtime may have left volumes or backups here.
+  if (!(await hasKeptVolumes(dataDir)) && !existsSync(backupSettings({ dataDir }).dir)) await removeGitignore(dataDir);
+  await rm(join(dataDir, RECORD_FILE), { force: true });
   if ((await readdir(dataDir)).length > 0) return `deleted naru's files in ${dataDir}; kept the others`;
   const isInUse = (await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd));
   if (!isInUse) await rmdir(dataDir).catch(() => undefined);

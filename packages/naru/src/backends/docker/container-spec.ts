@@ -9,6 +9,9 @@ import type { LaunchOptions } from './cluster-record.ts';
 export const VOLUME_DIR = '/naru';
 /** The data directory of naru in the container. */
 export const INNER_DATA_DIR = `${VOLUME_DIR}/cluster`;
+export const CACHE_DIR = `${VOLUME_DIR}/cache`;
+/** The container's root directory, which scripts/prepare-container.sh moves into the volume. */
+export const HOST_ROOT = `${VOLUME_DIR}/host-root`;
 /** Labels the container, the volume and the network with the data directory. */
 export const DATA_DIR_LABEL = 'naru.dev/data-dir';
 

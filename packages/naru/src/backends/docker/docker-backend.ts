@@ -3,21 +3,25 @@
  * work on macOS and Windows, so it uses only the `docker` command and portable file operations.
  */
 import { addAbortListener } from 'node:events';
+import { existsSync } from 'node:fs';
 import { UsageError } from '@naru/component';
-import { BULK_TIMEOUT_MS } from '@naru/node';
 import { formatFlags } from '../../base/command-line.ts';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { eachLine, type DockerProcess } from '../../host/docker-cli.ts';
 import { imageSource } from '../../host/images/image-source.ts';
+import { onlyRanges } from '../../spec/address-ranges.ts';
+import { files } from '../../spec/data-dir-layout.ts';
+import type { ClusterOptions } from '../../spec/options.ts';
 import { SUPERVISOR_LOG } from '../../state/log-files.ts';
 import { printSize, requireBackupFile, writeWhole } from '../../store/take-backup.ts';
 import { unsupported, type Backend } from '../backend.ts';
-import { changeKubeconfig, undoMerges } from '../operations/merge-kubeconfig.ts';
-import { findOriginal, hasRecord, newRecord, readRecord, removeRecord } from './cluster-record.ts';
+import { changeKubeconfig } from '../operations/merge-kubeconfig.ts';
+import { findOriginal, hasRecord, newRecord, readRecord, saveRecord } from './cluster-record.ts';
+import { defaultNodePorts, INNER_DATA_DIR } from './container-spec.ts';
 import { DockerCluster, innerCommand } from './docker-cluster.ts';
 import { launch } from './launch.ts';
-import { removeNetwork } from './network.ts';
+import { reset } from './reset.ts';
 
 const SNAPSHOT_FILE = '/tmp/snapshot';
 
@@ -50,21 +54,6 @@ async function down(cluster: DockerCluster, context: CommandContext): Promise<vo
   context.print('stopped');
 }
 
-/** @param original the directory that this one is a copy of, which keeps the cluster */
-async function reset(cluster: DockerCluster, original: string | undefined, context: CommandContext): Promise<void> {
-  const { docker, name, dataDir, record } = cluster;
-  if (original === undefined) {
-    if ((await cluster.container()) !== undefined) await docker.output(['rm', '--force', name]);
-    await removeNetwork(docker, name);
-    if ((await docker.inspect('volume', name)) !== undefined) {
-      await docker.output(['volume', 'rm', name], { timeoutMs: BULK_TIMEOUT_MS });
-      context.print(`deleted the volume ${name}, including any scheduled backups`);
-    } else if (record.options !== undefined) context.remark(`warning: this Docker engine has no volume ${name}`);
-  } else context.print(`kept the cluster, which belongs to ${original}`);
-  await undoMerges(context);
-  context.print(await removeRecord(dataDir, context.cwd));
-}
-
 /** Fails at its end if the snapshot is incomplete. */
 async function* snapshotOf(cluster: DockerCluster, context: CommandContext): AsyncGenerator<Buffer> {
   const { child, exited } = await cluster.start(inner(context, ['-']));
@@ -74,14 +63,34 @@ async function* snapshotOf(cluster: DockerCluster, context: CommandContext): Asy
   if (result !== 0) throw new (result === 2 ? UsageError : RefusedError)('no backup was written');
 }
 
-async function restore(cluster: DockerCluster, file: string, context: CommandContext): Promise<number> {
-  requireBackupFile(file);
-  if (await cluster.isRunning()) throw new RefusedError('the cluster is running; stop it with `naru down` first');
+/** Gives the record of a cluster that was reset the ports and ranges that a full backup has restored. */
+async function adoptOptions(cluster: DockerCluster): Promise<void> {
+  const text = await cluster.output(['sh', '-c', '[ ! -e "$0" ] || cat "$0"', `${INNER_DATA_DIR}/${files.cluster}`]);
+  if (text === '') return;
+  const saved = JSON.parse(text) as ClusterOptions;
+  const { portBase, egress = false } = saved;
+  const options = { ...onlyRanges(saved), portBase, nodePorts: defaultNodePorts(portBase), egress };
+  await saveRecord(cluster.dataDir, { ...cluster.record, options });
+}
+
+async function restoreHostFile(cluster: DockerCluster, file: string, context: CommandContext): Promise<number> {
   const command = ['sh', '-c', `cat > ${SNAPSHOT_FILE} && exec "$@"`, 'sh', ...inner(context, [SNAPSHOT_FILE])];
   const started = await cluster.start(command, file);
   return await relay(started, context, (line) => line.replaceAll(SNAPSHOT_FILE, () => file)).catch((cause: Error) => {
     throw new RefusedError(`failed to read ${file}: ${cause.message}`, { cause });
   });
+}
+
+async function restore(cluster: DockerCluster, file: string, context: CommandContext): Promise<number> {
+  // Scheduled backups are in the volume, and messages name them by their path there.
+  const isInVolume = context.line.words[0]?.startsWith(`${INNER_DATA_DIR}/`) === true && !existsSync(file);
+  if (!isInVolume) requireBackupFile(file);
+  if (await cluster.isRunning()) throw new RefusedError('the cluster is running; stop it with `naru down` first');
+  const result = isInVolume
+    ? await relay(await cluster.start(inner(context)), context)
+    : await restoreHostFile(cluster, file, context);
+  if (result === 0 && cluster.record.options === undefined) await adoptOptions(cluster);
+  return result;
 }
 
 async function load(cluster: DockerCluster, images: readonly string[], context: CommandContext): Promise<number> {
@@ -116,7 +125,7 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
   return {
     up: async (request) => await launch(cluster, request, context),
     down: async () => await down(cluster, context),
-    reset: async () => await reset(cluster, original, context),
+    reset: async (request) => await reset(cluster, { ...request, original }, context),
     kubeconfig: async (request) => await changeKubeconfig(request, context),
     status: async () => (await passOn()) || (await cluster.copyCredentials()),
     async logs(name, { follows }) {

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { writeDurably } from '@naru/component';
-import { guardScript } from '@naru/node';
+import { BULK_TIMEOUT_MS, guardScript } from '@naru/node';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import { LAUNCHER_VARIABLE, type LauncherSettings } from '../../base/launcher-settings.ts';
 import { onEachSignal } from '../../base/stop-signals.ts';
@@ -13,6 +13,7 @@ import { exampleFileFrom } from '../../daemon/dashboard/host-dashboard.ts';
 import { DockerCli, type DockerProcess } from '../../host/docker-cli.ts';
 import { addressesOf } from '../../host/host-addresses.ts';
 import { files } from '../../spec/data-dir-layout.ts';
+import { hideFromGit } from '../../state/data-dir.ts';
 import { credentialFiles, type ClusterRecord, type LaunchOptions } from './cluster-record.ts';
 import { INNER_DATA_DIR, VOLUME_DIR } from './container-spec.ts';
 import { ensureImage } from './image.ts';
@@ -71,7 +72,7 @@ export class DockerCluster {
     if ((await this.docker.inspect('volume', this.name)) === undefined)
       throw new RefusedError(
         `the Docker engine has no volume ${this.name}, which holds the cluster of ${this.dataDir}; ` +
-          `select the cluster's engine with \`docker context use\` or DOCKER_HOST, or start over with \`naru reset\``,
+          "select the cluster's engine with `docker context use` or DOCKER_HOST. If the volume is gone, choose another --data-dir",
       );
   }
 
@@ -97,7 +98,7 @@ export class DockerCluster {
    * signals.
    */
   async start(command: readonly string[], input?: string | Readable): Promise<DockerProcess> {
-    const where = (await this.isRunning()) ? ['exec', '--interactive', this.name] : await this.#temporaryContainer();
+    const where = await this.#runArgs();
     if (input !== undefined)
       return this.docker.start([...where, ...command], {
         input: typeof input === 'string' ? createReadStream(input) : input,
@@ -108,8 +109,14 @@ export class DockerCluster {
     return started;
   }
 
+  /** Like `start`. @returns the command's stdout @throws RefusedError if it fails */
+  async output(command: readonly string[]): Promise<string> {
+    return await this.docker.output([...(await this.#runArgs()), ...command], { timeoutMs: BULK_TIMEOUT_MS });
+  }
+
   /** Copies the credentials, which the cluster renews, from the running container to the data directory. */
   async copyCredentials(): Promise<void> {
+    await hideFromGit(this.dataDir);
     for (const file of credentialFiles) {
       const read = this.docker.output(['exec', this.name, 'cat', `${INNER_DATA_DIR}/${file}`]);
       // The container may still run a release without monitoring.pem.
@@ -119,7 +126,8 @@ export class DockerCluster {
     }
   }
 
-  async #temporaryContainer(): Promise<readonly string[]> {
+  async #runArgs(): Promise<readonly string[]> {
+    if (await this.isRunning()) return ['exec', '--interactive', this.name];
     await this.requireVolume();
     const image = await ensureImage(this.docker, this.#context.remark);
     // Without a log driver, a backup is not also written to the engine's logs.

@@ -19,14 +19,14 @@ import { defaultOptions } from '../../spec/options.ts';
 import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
 import { fixedOptionError } from '../../state/saved-options.ts';
 import type { UpRequest } from '../backend.ts';
-import { hasRecord, saveRecord, type LaunchOptions } from './cluster-record.ts';
+import { saveRecord, type LaunchOptions } from './cluster-record.ts';
 import {
+  CACHE_DIR,
   checkNodePorts,
   DATA_DIR_LABEL,
   defaultNodePorts,
   privilegeFlags,
   publishFlags,
-  VOLUME_DIR,
 } from './container-spec.ts';
 import { innerCommand, type DockerCluster } from './docker-cluster.ts';
 import { collectHostFiles, type HostFiles } from './host-files.ts';
@@ -55,7 +55,9 @@ const STOP_TIMEOUT_SECONDS = 150;
 function resolveLaunchOptions({ record, dataDir }: DockerCluster, { chosen, nodePorts }: UpRequest): LaunchOptions {
   const saved = record.options;
   if (((chosen.runtime as string | undefined) ?? 'docker') !== 'docker')
-    throw fixedOptionError(dataDir, 'runtime', 'docker');
+    throw new UsageError(
+      `--runtime cannot be changed: ${dataDir} was created with --runtime docker, and refers to the Docker volume ${record.name}; choose another --data-dir`,
+    );
   if (chosen.loadBalancerPool !== undefined) throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
   if (chosen.hostNode === true) throw new UsageError('--host-node cannot be used with --runtime docker');
   const portBase = chosen.portBase ?? saved?.portBase ?? defaultOptions.portBase;
@@ -105,7 +107,7 @@ async function createContainer(
     `--env=NARU_HOST_LOOPBACK=${DOCKER_HOST_NAME}`,
     `--stop-timeout=${stopTimeout}`,
     `--env=NARU_STOP_TIMEOUT=${stopTimeout}`,
-    `--env=XDG_CACHE_HOME=${VOLUME_DIR}/cache`,
+    `--env=XDG_CACHE_HOME=${CACHE_DIR}`,
     '--tmpfs=/run:exec,dev,suid',
     '--log-driver=json-file',
     '--log-opt=max-size=16m',
@@ -195,7 +197,8 @@ async function follow(
 export async function launch(cluster: DockerCluster, request: UpRequest, context: CommandContext): Promise<number> {
   const { docker, dataDir, name, record } = cluster;
   const { line } = context;
-  if (request.existing && !hasRecord(dataDir)) throw new UsageError(`--existing: no cluster found in ${dataDir}`);
+  if (request.existing && record.options === undefined)
+    throw new UsageError(`--existing: no cluster found in ${dataDir}`);
   const options = resolveLaunchOptions(cluster, request);
   const hostFiles = await collectHostFiles(line.flags, context.cwd);
   refuseMissing('--runtime docker', await missingForDocker(context.env));
