@@ -167,7 +167,7 @@ services:
     volumes: ['pki:/naru', 'store:/store', 'kv-1:/members/kv-1', 'kv-2:/members/kv-2', 'kv-3:/members/kv-3']
     depends_on: []
 
-  # docker compose run --rm -T backup > FILE
+  # (umask 077; docker compose run --rm -T backup > FILE)
   backup: { <<: *tool, entrypoint: [/opt/naru/scripts/service.sh, backup] }
 
 volumes:

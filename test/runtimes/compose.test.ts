@@ -241,8 +241,11 @@ await t.test('unprivileged nodes work, and changed sources are rebuilt', async (
   const writer = { type, image: 'host', shell: 'sh', hostPaths: ['/data/x', '/mnt/x', '/srv/x', '/var/lib/foo'] };
   await appendToVolumes(writer, 'before');
   t.match(await failure('docker compose exec -T kubelet-1 mkdir /storage'), /Read-only file system/u);
+  await type('kubectl run refused --image=busybox --command -- true');
   await type('docker compose down');
   await upAndReady();
+  t.match(await type('docker compose logs naru'), /default: pod\/refused \(busybox\)\n.*NARU_HOST_IMAGES=/u);
+  await type('kubectl delete pod refused');
   t.strictSame(await appendToVolumes(writer, 'after'), Array(5).fill('before after'), 'the volumes keep their data');
   await type('docker compose up -d --scale apiserver=3');
   t.equal((await lines('docker compose ps --quiet apiserver')).length, 3);

@@ -16,7 +16,7 @@ export const composeCommands: StoreCommands = {
   replace: (names) => `docker compose exec naru naru member replace ${names.join(' ')}`,
   logs: (name) => `docker compose logs ${name}`,
   recover:
-    'docker compose down && docker compose run --rm -T backup > cluster.db && docker compose run --rm -T restore < cluster.db',
+    'docker compose down && (umask 077; docker compose run --rm -T backup > cluster.db) && docker compose run --rm -T restore < cluster.db',
   restore: 'docker compose down && docker compose run --rm -T restore < BACKUP',
 };
 

@@ -9,6 +9,7 @@ import { removeDisabledAddons } from '../../daemon/addons/remove-addons.ts';
 import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../../daemon/dashboard/host-dashboard.ts';
 import { followCluster } from '../../daemon/follow-cluster.ts';
 import { monitoredControlPlane } from '../../daemon/monitoring/monitored-machine.ts';
+import { refusedWorkloadsWarning } from '../../daemon/nodes/refused-workloads.ts';
 import { MonitoringServer } from '../../daemon/monitoring/monitoring-server.ts';
 import { networkPluginNotice } from '../../daemon/start-banner.ts';
 import { isDisabled } from '../../spec/addons.ts';
@@ -135,8 +136,8 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
     whenReady: [banner(topology, context.env), ...networkPluginNotice(topology)].join('\n\n'),
     async onObserver(observer) {
       removal.use(await removeDisabledAddons(topology, context.print));
-      const warning = await memoryWarning(topology, probe);
-      if (warning !== undefined) context.print(warning);
+      for (const warning of [await memoryWarning(topology, probe), await refusedWorkloadsWarning(topology, context)])
+        if (warning !== undefined) context.print(warning);
       return await serveDashboard(topology, { observer, probe }, context);
     },
   });

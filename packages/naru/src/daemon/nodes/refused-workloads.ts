@@ -1,4 +1,4 @@
-/** Lists the workloads whose commands the process runtime refuses to run on the host, for `naru up` and `naru upgrade`. */
+/** Lists the workloads whose commands the process runtime refuses to run on the host, for a start or an upgrade. */
 import {
   allContainers,
   controllerOf,
@@ -74,7 +74,7 @@ export async function refusedWorkloads(client: Client, hostImages: readonly stri
 
 /** Undefined if the cluster has no process nodes, or no such workload. */
 export async function refusedWorkloadsWarning(
-  { nodes, processes, options, server }: Topology,
+  { nodes, place, processes, options, server }: Topology,
   context: CommandContext,
 ): Promise<string | undefined> {
   const kubelet = processes.find(({ role }) => role === 'kubelet');
@@ -83,10 +83,14 @@ export async function refusedWorkloadsWarning(
     await using client = await adminClient(options.dataDir, server);
     const lines = await refusedWorkloads(client, flagValue(kubelet.args, 'host-images')?.split(',') ?? []);
     if (lines.length === 0) return undefined;
+    const remedy =
+      place.kind === 'compose'
+        ? 'run: NARU_HOST_IMAGES=IMAGE,... docker compose up'
+        : `stop this cluster and run: ${commandLine('up --host-images IMAGE,...', context)}`;
     return [
       'warning: these workloads start no containers with the images shown, because their commands would run on this host:',
       ...lines.map((line) => `  ${line}`),
-      `To run a command on this host, without isolation, set its container's image to "${HOST_IMAGE}", or stop this cluster and run: ${commandLine('up --host-images IMAGE,...', context)}`,
+      `To run a command on this host, without isolation, set its container's image to "${HOST_IMAGE}", or ${remedy}`,
     ].join('\n');
   } catch (error) {
     return `warning: cannot list the workloads whose commands would run on this host: ${messageOf(error)}`;
