@@ -121,7 +121,7 @@ await t.test("Git ignores naru's files, also those that a reset keeps, and none 
   await git('init', '--quiet');
   await write(dataDir, 'policy.yaml');
   await claimAndWriteCluster(dataDir);
-  await write(dataDir, 'backups/naru-20270101T000000Z-host-00000000.tar', 'node-1/local-volumes/pvc-1/file');
+  await write(dataDir, 'backups/renamed.tar', 'node-1/local-volumes/pvc-1/file');
   await write(
     dataDir,
     files.machines,
@@ -131,8 +131,10 @@ await t.test("Git ignores naru's files, also those that a reset keeps, and none 
     'restored-files/1/keys.yaml',
   );
   t.equal(await untracked(), '.naru/policy.yaml\n');
-  await run('reset', dataDir);
-  t.equal(await untracked(), '.naru/policy.yaml\n');
+  for (const command of ['reset', 'reset --volumes']) {
+    await run(command, dataDir);
+    t.equal(await untracked(), '.naru/policy.yaml\n', command);
+  }
 
   const shared = join(project, 'shared');
   await write(shared, '.gitignore');

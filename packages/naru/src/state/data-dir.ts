@@ -18,6 +18,7 @@ import {
   type Entry,
   type Layout,
 } from '../spec/data-dir-layout.ts';
+import { backupSettings } from '../spec/options.ts';
 import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
 import { ownershipFileSchema } from './options-file-schema.ts';
 import { readOptionsFile } from './options-file.ts';
@@ -94,8 +95,9 @@ async function isHiddenFromGit(dataDir: string): Promise<boolean> {
   return text.startsWith(GITIGNORE.slice(0, GITIGNORE.indexOf('\n')));
 }
 
-/** Deletes naru's .gitignore, once the directory has no backups or volumes left to hide. */
+/** Deletes naru's .gitignore, unless the directory has backups or volumes left to hide. */
 export async function removeGitignore(dataDir: string): Promise<void> {
+  if (existsSync(backupSettings({ dataDir }).dir) || (await hasKeptVolumes(dataDir))) return;
   if (await isHiddenFromGit(dataDir)) await rm(gitignoreIn(dataDir));
 }
 

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { validate } from '@naru/component/configuration';
 import { files } from '../../spec/data-dir-layout.ts';
-import { backupSettings, type AddressRanges } from '../../spec/options.ts';
-import { hasKeptVolumes, removeGitignore } from '../../state/data-dir.ts';
+import type { AddressRanges } from '../../spec/options.ts';
+import { removeGitignore } from '../../state/data-dir.ts';
 import { dockerFileSchema } from '../../state/options-file-schema.ts';
 
 const RECORD_FILE = 'docker.json';
@@ -84,8 +84,7 @@ export async function removeCredentials(dataDir: string): Promise<void> {
 
 /** Deletes the record, and then the directory unless it is a link, the working directory or not empty. @returns the result, in words */
 export async function removeRecord(dataDir: string, cwd: string): Promise<string> {
-  // An earlier cluster with another runtime may have left volumes or backups here.
-  if (!(await hasKeptVolumes(dataDir)) && !existsSync(backupSettings({ dataDir }).dir)) await removeGitignore(dataDir);
+  await removeGitignore(dataDir);
   await rm(join(dataDir, RECORD_FILE), { force: true });
   if ((await readdir(dataDir)).length > 0) return `deleted naru's files in ${dataDir}; kept the others`;
   const isInUse = (await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd));

@@ -68,7 +68,7 @@ async function finish(
   const { dataDir, print } = context;
   const kept = await findBackups(dataDir, backups);
   const left = others.filter((path) => !kept.some(({ dir }) => path.startsWith(`${relative(dataDir, dir)}/`)));
-  if (volumes.length === 0 && left.length === others.length) await removeGitignore(dataDir);
+  await removeGitignore(dataDir);
   if (left.length > 0) {
     print(`deleted naru's files in ${dataDir}; kept these, which naru did not create:`);
     for (const path of left.slice(0, LISTED_MAX)) print(`  ${path}`);
