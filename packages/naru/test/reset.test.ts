@@ -4,6 +4,7 @@ import { chmod, cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/prom
 import { dirname, join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import { builtInImages } from '../src/host/images/built-in-images.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { certificateSubjects } from '../src/pki/pki-options.ts';
@@ -83,7 +84,7 @@ await t.test('the directory of an earlier release is deleted completely, read-on
   t.strictSame(await run('reset', dataDir), ['nothing to delete: no cluster found in D']);
 });
 
-await t.test('volumes are kept and listed, until a reset with --volumes', async (t) => {
+await t.test('volumes are kept and listed, until a reset with --volumes', slow, async (t) => {
   const dataDir = join(t.testdir(), 'data');
   const volumes = ['node-1/host-paths/data/file', 'node-1/local-volumes/pvc-1/file', 'node-7/local-volumes/pvc-2/file'];
   const listing = [
@@ -111,7 +112,7 @@ await t.test('volumes are kept and listed, until a reset with --volumes', async 
   t.strictSame(filesIn(dataDir), ['node-1/local-volumes/pvc-1.old/file'], "a copy of a volume is the user's");
 });
 
-await t.test("Git ignores naru's files, also those that a reset keeps, and none of the user's", async (t) => {
+await t.test("Git ignores naru's files, also those that a reset keeps, and none of the user's", slow, async (t) => {
   const project = t.testdir();
   const dataDir = join(project, '.naru');
   const env = { PATH: process.env['PATH'], GIT_CONFIG_GLOBAL: '/dev/null' };
