@@ -20,6 +20,9 @@ import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import { ControlPlane } from './control-plane.ts';
 
+const signingAlgorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+const { privateKey: signingKey } = await crypto.subtle.generateKey(signingAlgorithm, false, ['sign', 'verify']);
+
 const plane = new ControlPlane();
 t.teardown(async () => await plane[Symbol.asyncDispose]());
 await plane.start();
@@ -124,9 +127,6 @@ async function answer(request: Stored<PodCertificateRequest>, type: string, fiel
     { subresource: 'status' },
   );
 }
-
-const signingAlgorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-const { privateKey: signingKey } = await crypto.subtle.generateKey(signingAlgorithm, false, ['sign', 'verify']);
 
 async function issue(request: Stored<PodCertificateRequest>): Promise<void> {
   const now = Math.floor(Date.now() / 1000) * 1000;
