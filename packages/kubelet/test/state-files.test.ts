@@ -180,6 +180,29 @@ await t.test('a log whose progress record is lost keeps the entries of deleted s
   t.end();
 });
 
+await t.test('a line that spans two segments is one log entry, also across a restart', (t) => {
+  const dir = newDir();
+  const logPath = join(dir, '0.log');
+  const pumpWith = (files: Record<string, string>): void => {
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
+    const pump = new LogPump({ dir, logPath, logger: silentLogger() });
+    pump.pump();
+    pump.close();
+  };
+  pumpWith({ 'stdout.0': 'one\ntw', 'stdout.1': '' });
+  pumpWith({ 'stdout.1': 'o\nthree\nprogress.' });
+  pumpWith({ 'stdout.2': '..' });
+  pumpWith({ drained: '' });
+  t.same(readFileSync(logPath, 'utf8').match(/(?<= stdout ).*/gu), [
+    'F one',
+    'F two',
+    'F three',
+    'P progress.',
+    'F ..',
+  ]);
+  t.end();
+});
+
 await t.test("the log of a runtime's ended container is in the present root directory", (t) => {
   t.equal(presentLogPath('/old/pod-logs/ns_p_u/c/0.log', '/new/pod-logs'), '/new/pod-logs/ns_p_u/c/0.log');
   for (const other of ['/var/log/pods/ns_p_u/c/0.log', '']) t.equal(presentLogPath(other, '/new/pod-logs'), other);

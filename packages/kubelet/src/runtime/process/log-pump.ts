@@ -27,6 +27,7 @@ const READ_BYTES = 64 * 1024;
 const BACKLOG_BYTES_MAX = 32 * 1024 * 1024;
 /** The progress record has a fixed size, so that a single write replaces it and a kill cannot tear it. */
 const RECORD_BYTES = 128;
+const LF = 0x0a;
 
 const streams = ['stdout', 'stderr'] as const;
 
@@ -128,16 +129,20 @@ export class LogPump {
   #pumpStream(stream: LogStream, drained: boolean): 'more' | 'idle' {
     const position = this.#positions[stream];
     for (let bytes = 0; bytes < PUMP_BYTES_MAX;) {
-      const continued = sizeOf(segmentPath(this.#dir, stream, position.segment + 1)) > 0;
+      const next = segmentPath(this.#dir, stream, position.segment + 1);
+      const continued = sizeOf(next) > 0;
       const chunk = readChunk(segmentPath(this.#dir, stream, position.segment), position.offset);
       if (chunk === undefined) return 'idle';
       const atEnd = chunk.bytes.length < READ_BYTES;
       this.#lastTimeMs = Math.max(this.#lastTimeMs, chunk.timeMs);
       const ending = !atEnd ? 'open' : continued ? 'continued' : drained ? 'closed' : 'open';
-      const { entries, used } = encodeLogEntries(chunk.bytes, { timeMs: this.#lastTimeMs, stream, ending });
+      // A line that spans two segments stays one entry. Its end is not awaited, because the shim may wait for this segment's deletion.
+      const rest = ending === 'continued' && (chunk.bytes.at(-1) ?? LF) !== LF ? firstLineOf(next) : Buffer.alloc(0);
+      const output = Buffer.concat([chunk.bytes, rest]);
+      const { entries, used } = encodeLogEntries(output, { timeMs: this.#lastTimeMs, stream, ending });
       position.offset += used;
       bytes += used;
-      if (atEnd && continued) Object.assign(position, { segment: position.segment + 1, offset: 0 });
+      if (atEnd && continued) Object.assign(position, { segment: position.segment + 1, offset: rest.length });
       this.#append(entries);
       if (atEnd && !continued) return 'idle';
     }
@@ -244,6 +249,12 @@ export function filledSegments(dir: string, stream: LogStream): number[] {
 }
 
 export const sizeOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+
+/** With its line feed; empty if the segment's first chunk has none. */
+function firstLineOf(path: string): Buffer {
+  const bytes = readChunk(path, 0)?.bytes ?? Buffer.alloc(0);
+  return bytes.subarray(0, bytes.indexOf(LF) + 1);
+}
 
 function readChunk(path: string, offset: number): { readonly bytes: Buffer; readonly timeMs: number } | undefined {
   let fd: number;
