@@ -87,7 +87,7 @@ await t.test('other users cannot read any file that contains a credential', asyn
   const nobody = ['--reuid=65534', '--regid=0', '--clear-groups'];
   const find = ['find', dataDir, '-type', 'f', '-readable', '-printf', '%P '];
   const { stdout } = await runProgram('setpriv', [...nobody, ...find], { allowFailure: true, cwd: '/' });
-  t.strictSame(stdout.trim().split(' ').toSorted(), ['naru.reserve', 'ownership.json', 'processes.json']);
+  t.strictSame(stdout.trim().split(' ').toSorted(), ['.gitignore', 'naru.reserve', 'ownership.json', 'processes.json']);
 });
 
 await t.test(
