@@ -1,5 +1,6 @@
 import t from '@naru/testkit/tap';
 import { ProcessCluster } from '@naru/testkit';
+import { BUSYBOX_IMAGE } from '../containers/busybox-image.ts';
 import { reserveNodePorts } from '../containers/container-cluster.ts';
 import { testLandingExample } from '../containers/subjects/landing.ts';
 
@@ -13,7 +14,7 @@ const fetchByName = `
   });`;
 
 await t.test('examples/landing.yaml works on process nodes', async (t) => {
-  const flags = ['--kv=1', '--apiservers=1', '--nodes=2', await reserveNodePorts()];
+  const flags = ['--kv=1', '--apiservers=1', '--nodes=2', `--host-images=${BUSYBOX_IMAGE}`, await reserveNodePorts()];
   await using cluster = await ProcessCluster.start({ flags });
   await testLandingExample(t, cluster, [process.execPath, '-e', fetchByName]);
 });
