@@ -123,6 +123,7 @@ await t.test("naru's components run from kubeadm's files", { skip }, async (t) =
     ...written.split(' '),
     `--root-dir=${join(root, 'var/lib/kubelet')}`,
     '--container-runtime=process',
+    '--host-images=*',
     '--eviction-hard=',
   ];
   stack.defer(async () => {
