@@ -112,6 +112,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'plan/gateway',
     'plan/published-addresses.ts',
     'metrics.ts',
+    'named-objects.ts',
     'basic-auth',
     'proxy',
     'native',

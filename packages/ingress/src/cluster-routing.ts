@@ -14,22 +14,27 @@ import {
   type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
+import type { BackendCertificates } from './backend-certificates.ts';
 import type { Authentication, BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import { tlsSecrets } from './certificates.ts';
 import type { ExternalNames } from './external-names.ts';
 import type { GatewayRouting } from './gateway-routing.ts';
 import { isOwn } from './plan/ingress/ingress-class.ts';
 import { RouteTable } from './plan/ingress/route-table.ts';
+import type { BackendTls } from './plan/model/backend-tls.ts';
 import { normalizeHost } from './plan/model/normal-url.ts';
 import type { AuthServer, BasicAuth } from './plan/model/protection.ts';
 import type { Backend, RequestAttributes, Route } from './plan/model/route.ts';
 import { backendNamed, endpointsOf, type Endpoints } from './plan/request/endpoints.ts';
 import type { Routing } from './proxy/routing.ts';
+import type { TlsClient } from './proxy/tls-client.ts';
 
 interface ClusterRoutingOptions {
   readonly informers: InformerFactory;
   readonly gateways: GatewayRouting;
   readonly authenticator: BasicAuthenticator;
+  /** The Secrets of `proxy-ssl-secret`. */
+  readonly backendSecrets: BackendCertificates;
   /** Undefined if ExternalName backends are disabled. */
   readonly externalNames: ExternalNames | undefined;
 }
@@ -79,13 +84,17 @@ export class ClusterRouting implements Routing {
     return this.#hasSynced;
   }
 
-  /** The current route table of the Ingresses. Rebuilding it also updates which basic auth Secrets are watched. */
+  /** The current route table of the Ingresses. Rebuilding it also updates which Secrets are watched. */
   get table(): RouteTable {
     if (this.#isTableStale) {
       this.#table = new RouteTable(this.own(), this.#table);
       this.#isTableStale = false;
       const rules = this.#table.ingresses.flatMap(({ settings }) => settings.protection?.basicAuth ?? []);
       this.#options.authenticator.watch(rules);
+      const sources = this.#table.ingresses.flatMap(
+        ({ settings }) => settings.forwarding.transport?.tls?.sources ?? [],
+      );
+      this.#options.backendSecrets.watch(sources);
     }
     return this.#table;
   }
@@ -169,6 +178,11 @@ export class ClusterRouting implements Routing {
 
   async authenticate(rule: BasicAuth, authorization: string): Promise<Authentication> {
     return await this.#options.authenticator.authenticate(rule, authorization);
+  }
+
+  async tlsClientFor(tls: BackendTls): Promise<TlsClient | undefined> {
+    const { backendSecrets, gateways } = this.#options;
+    return await (tls.sources[0]?.kind === 'ConfigMap' ? gateways.authorities : backendSecrets).clientFor(tls);
   }
 
   /** The TLS Secret for an SNI server name, if it exists. */

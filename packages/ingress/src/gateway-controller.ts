@@ -16,7 +16,9 @@ import type { GatewayAddresses } from './gateway-addresses.ts';
 import type { GatewayRouting } from './gateway-routing.ts';
 import type { ProxyInstances } from './instances.ts';
 import type { GatewayPlan } from './plan/gateway/attachment.ts';
+import { policyFindings } from './plan/gateway/backend-tls-policy.ts';
 import {
+  backendTlsPolicyVersions,
   GATEWAY_GROUP,
   gatewayClasses,
   gatewayController,
@@ -25,7 +27,7 @@ import {
   type Gateway,
   type RouteKind,
 } from './plan/gateway/objects.ts';
-import { classStatus, gatewayStatus, routeStatus, type OwnAddress } from './plan/gateway/status.ts';
+import { classStatus, gatewayStatus, policyStatus, routeStatus, type OwnAddress } from './plan/gateway/status.ts';
 
 /** The queue key that stands for every object. Other keys are `KIND NAMESPACE/NAME`. */
 const ALL = 'all';
@@ -35,7 +37,12 @@ const BATCH_MS = 50;
 const REPAIR_DELAY_MS = 1000;
 const WORKERS = 4;
 
-const resources: readonly Resource[] = [gatewayClasses, gateways, ...Object.values(routeResources)];
+const resources: readonly Resource[] = [
+  gatewayClasses,
+  gateways,
+  ...Object.values(routeResources),
+  ...backendTlsPolicyVersions,
+];
 
 interface GatewayControllerOptions {
   readonly client: Client;
@@ -52,7 +59,7 @@ interface GatewayControllerOptions {
   readonly clock: Clock;
 }
 
-/** Reconciles GatewayClasses, Gateways and routes one by one, so that a failing object does not hold up the others. */
+/** Reconciles GatewayClasses, Gateways, routes and policies one by one, so that a failing object does not hold up the others. */
 export class GatewayController implements AsyncDisposable {
   readonly #options: GatewayControllerOptions;
   readonly #controller: Controller;
@@ -69,7 +76,7 @@ export class GatewayController implements AsyncDisposable {
       reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
     });
     const { queue } = this.#controller;
-    routing.onChange(() => queue.addAfter(ALL, BATCH_MS));
+    for (const source of [routing, routing.authorities]) source.onChange(() => queue.addAfter(ALL, BATCH_MS));
     addresses?.onChange((key, changed) =>
       queue.addAfter(`Gateway ${key}`, changed === 'slice' ? REPAIR_DELAY_MS : BATCH_MS),
     );
@@ -110,6 +117,18 @@ export class GatewayController implements AsyncDisposable {
       const gateway = get(gateways);
       if (gateway === undefined) await addresses?.release(key);
       else await this.#reconcileGateway(gateway, plan, signal);
+    } else if (kind === 'BackendTLSPolicy') {
+      const { policyResource: resource, authorities } = routing;
+      const [policy, planned] = [resource && get(resource), plan.policies.get(key)];
+      if (resource === undefined || policy === undefined || planned === undefined) return;
+      const { ancestors, sources } = planned;
+      // The first list of a ConfigMap is reported as a change.
+      if (ancestors.size > 0 && !sources.every((each) => authorities.hasSynced(each))) return;
+      const findings = policyFindings(
+        planned,
+        sources.flatMap((each) => authorities.problemOf(each) ?? []),
+      );
+      await this.#write(resource, policy, policyStatus(policy, ancestors, findings, this.#now()), signal);
     } else {
       const resource = routeResources[kind as RouteKind];
       const route = get(resource);
@@ -131,19 +150,13 @@ export class GatewayController implements AsyncDisposable {
 
   async #reconcileGateway(gateway: Stored<Gateway>, plan: GatewayPlan, signal: AbortSignal): Promise<void> {
     const { addresses, instances } = this.#options;
-    const shared = instances.details.flatMap((each) => each.shared);
     const published = [...new Set(instances.details.flatMap((each) => each.published[0]?.ip ?? []))];
     const planned = plan.gateways.get(keyOf(gateway));
     // Read now, because `own` is unknown to a proxy that becomes the leader in between.
     const { isLeader } = instances;
     const report = async (own: OwnAddress | undefined): Promise<void> => {
       if (planned !== undefined && isLeader)
-        await this.#write(
-          gateways,
-          gateway,
-          gatewayStatus(gateway, planned, { own, shared, published }, this.#now()),
-          signal,
-        );
+        await this.#write(gateways, gateway, gatewayStatus(gateway, planned, { own, published }, this.#now()), signal);
     };
     let own: OwnAddress | undefined;
     try {

@@ -21,12 +21,14 @@ import {
   type Stored,
 } from '@naru/api';
 import { withoutManagedFields, type Informer, type InformerFactory } from '@naru/client';
+import type { BackendCertificates } from './backend-certificates.ts';
 import { tlsSecrets, type SecretCertificates } from './certificates.ts';
 import { planGateways, type GatewayPlan } from './plan/gateway/attachment.ts';
 import { gatewayKeyOf, ownedServicesOf, ownEndpoints, type GatewayPort } from './plan/gateway/gateway-service.ts';
 import { HttpRouteTable } from './plan/gateway/http-route-table.ts';
 import type { Exposure } from './plan/gateway/listeners.ts';
 import {
+  backendTlsPolicyVersions,
   GATEWAY_GROUP,
   gatewayClasses,
   gateways,
@@ -34,14 +36,16 @@ import {
   httpRoutes,
   referenceGrants,
   routeResources,
+  type BackendTLSPolicy,
   type RouteKind,
 } from './plan/gateway/objects.ts';
 import { SERVICE_TYPE_ANNOTATION } from './plan/gateway/restriction.ts';
 import { SharedPort } from './plan/gateway/shared-port.ts';
 import { PROXY_ANNOTATION, type RequestAttributes, type Route } from './plan/model/route.ts';
 
-/** The Gateway API is served once these have CRDs. GRPCRoute's is optional. */
+/** The Gateway API is served once these have CRDs. */
 const requiredResources: readonly Resource[] = [gatewayClasses, gateways, httpRoutes, referenceGrants];
+const optionalResources: readonly Resource[] = [grpcRoutes, ...backendTlsPolicyVersions];
 
 interface GatewayRoutingOptions {
   readonly informers: InformerFactory;
@@ -53,6 +57,8 @@ interface GatewayRoutingOptions {
   readonly podNetworkAddress: string | undefined;
   readonly podCidrs: readonly Cidr[];
   readonly certificates: SecretCertificates;
+  /** The ConfigMaps of BackendTLSPolicies. */
+  readonly authorities: BackendCertificates;
   readonly random: () => number;
 }
 
@@ -66,6 +72,7 @@ interface Computed {
 
 /** Routes requests by Gateways and their routes, once the Gateway API CRDs are installed. */
 export class GatewayRouting {
+  readonly authorities: BackendCertificates;
   readonly #options: GatewayRoutingOptions;
   readonly #definitions: Informer<CustomResourceDefinition>;
   /** The other informers that planning and reconciling read. */
@@ -80,6 +87,7 @@ export class GatewayRouting {
 
   constructor(options: GatewayRoutingOptions) {
     this.#options = options;
+    this.authorities = options.authorities;
     const { informers, gatewayInformers } = options;
     this.#definitions = informers.informer(customResourceDefinitions, { transform: withoutSchemas });
     this.#clusterInformers = [
@@ -88,7 +96,7 @@ export class GatewayRouting {
       informers.informer(endpointSlices),
       informers.informer(secrets, tlsSecrets),
     ];
-    for (const resource of [...requiredResources, grpcRoutes])
+    for (const resource of [...requiredResources, ...optionalResources])
       this.#follow(gatewayInformers.informer(resource as Resource<KubeObject & { spec?: unknown }>), (object) => [
         object.spec,
         object.metadata.generation,
@@ -129,7 +137,10 @@ export class GatewayRouting {
       // Routing does not wait for these two.
       gatewayInformers.informer(nodes).start(signal);
       gatewayInformers.informer(endpoints, ownEndpoints).start(signal);
-      for (const resource of [...requiredResources, namespaces, ...(this.#isDefined(grpcRoutes) ? [grpcRoutes] : [])]) {
+      const optional = [grpcRoutes, this.policyResource].flatMap((each) =>
+        each && this.#isDefined(each) ? [each] : [],
+      );
+      for (const resource of [...requiredResources, namespaces, ...optional]) {
         const informer = gatewayInformers.informer(resource);
         if (this.#started.has(informer)) continue;
         this.#started.add(informer);
@@ -160,6 +171,11 @@ export class GatewayRouting {
   /** The current plan; undefined while the CRDs are not installed or a cache has not synced. */
   get plan(): GatewayPlan | undefined {
     return this.#isComplete() ? this.#current()?.plan : undefined;
+  }
+
+  /** The version of BackendTLSPolicies that the API serves, if any. */
+  get policyResource(): Resource<BackendTLSPolicy> | undefined {
+    return backendTlsPolicyVersions.find((each) => this.#isDefined(each));
   }
 
   /** The routes on a port that Gateways share with Ingresses. */
@@ -244,6 +260,7 @@ export class GatewayRouting {
     const routeKinds = (Object.keys(routeResources) as RouteKind[]).filter((kind) =>
       this.#started.has(gatewayInformers.informer(routeResources[kind])),
     );
+    const { policyResource } = this;
     const plan = planGateways({
       ...exposure(),
       routeKinds,
@@ -257,6 +274,7 @@ export class GatewayRouting {
           .list()
           .map((route) => ({ kind, route })),
       ),
+      policies: policyResource === undefined ? [] : gatewayInformers.informer(policyResource).list(),
       grantsIn: (namespace) => gatewayInformers.informer(referenceGrants).list(namespace),
       labelsOf: (namespace) => {
         const found = gatewayInformers.informer(namespaces).get('', namespace);
@@ -265,8 +283,13 @@ export class GatewayRouting {
       hasCertificate: (namespace, name) =>
         this.#options.certificates.of(this.#secret({ namespace, name })) !== undefined,
       servicePort: (namespace, name, port) =>
-        serviceCache.get(namespace, name)?.spec?.ports?.find((each) => each.port === port),
+        serviceCache
+          .get(namespace, name)
+          ?.spec?.ports?.find((each) => (typeof port === 'number' ? each.port : each.name) === port),
     });
+    this.authorities.watch(
+      [...plan.policies.values()].flatMap(({ ancestors, sources }) => (ancestors.size > 0 ? sources : [])),
+    );
     return {
       plan,
       http: new SharedPort(plan.gateways.values(), 'HTTP', random),

@@ -1,6 +1,7 @@
 import { endpointSlices, ingressClasses, ingresses, services, type Ingress, type Stored } from '@naru/api';
 import { Controller, EventRecorder, type Client, type InformerFactory } from '@naru/client';
 import type { Clock, Logger, Registry } from '@naru/component';
+import type { BackendCertificates } from './backend-certificates.ts';
 import type { BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import type { ClusterRouting } from './cluster-routing.ts';
 import type { ProxyInstances } from './instances.ts';
@@ -20,6 +21,7 @@ interface IngressEventsOptions {
   readonly informers: InformerFactory;
   readonly routing: ClusterRouting;
   readonly authenticator: BasicAuthenticator;
+  readonly backendSecrets: BackendCertificates;
   /** Only the leader reports. Undefined if this proxy has no address to register. */
   readonly instances: ProxyInstances | undefined;
   /** The IngressClass that this controller creates; its absence is temporary. */
@@ -55,6 +57,7 @@ export class IngressEvents implements AsyncDisposable {
     informers.informer(services).addHandlers(handlers);
     informers.informer(endpointSlices).addHandlers(handlers);
     authenticator.onChange(changed);
+    options.backendSecrets.onChange(changed);
     options.instances?.onChange(changed);
   }
 
@@ -74,7 +77,7 @@ export class IngressEvents implements AsyncDisposable {
     const { instances, clock, logger } = this.#options;
     const before = this.#reportedMs;
     this.#reportedMs = new Map();
-    // Every proxy computes them, because that also starts the watches of basic auth Secrets.
+    // Every proxy computes them, because that also starts the watches of their Secrets.
     const all = this.#warnings();
     for (const [ingress, warnings] of instances?.isLeader === false ? [] : all)
       for (const warning of warnings.slice(0, WARNINGS_MAX)) {
@@ -109,18 +112,23 @@ export class IngressEvents implements AsyncDisposable {
     return [...unserved, ...served];
   }
 
-  /** The problems of the Secret, the authentication server and the Services that an Ingress refers to. */
+  /** The problems of the Secrets, the authentication server and the Services that an Ingress refers to. */
   #referenceWarnings({ settings, rules }: IngressRules): Warning[] {
-    const { routing, authenticator } = this.#options;
+    const { routing, authenticator, backendSecrets } = this.#options;
     const { basicAuth, externalAuth } = settings.protection ?? {};
     const ofServer = externalAuth?.server && routing.unresolvedAuthEndpoints(externalAuth.server).problem;
     const ofSecret = basicAuth && authenticator.problemOf(basicAuth);
+    const ofTls =
+      settings.forwarding.transport?.tls?.sources.flatMap((each) => backendSecrets.problemOf(each) ?? []) ?? [];
     const ofServices = rules.flatMap(({ backend }) => {
       const problem = backend && routing.unresolvedEndpoints(backend)?.problem;
       return problem === undefined ? [] : [`Service ${backend?.service}: ${problem}`];
     });
     return [
       ...(ofSecret === undefined ? [] : [{ reason: 'InvalidAuthSecret', message: ofSecret } as const]),
+      ...ofTls.map(
+        (each) => ({ reason: 'InvalidBackendSecret', message: `Requests get 503 because the ${each}` }) as const,
+      ),
       ...(ofServer === undefined ? [] : [{ reason: 'InvalidAuthURL', message: `auth-url: ${ofServer}` } as const]),
       ...[...new Set(ofServices)].slice(0, 3).map((message) => ({ reason: 'InvalidEndpoints', message }) as const),
     ];

@@ -1,4 +1,4 @@
-import type { Cidr } from '@naru/api';
+import { configMaps, secrets, type Cidr } from '@naru/api';
 import {
   newInstanceSlice,
   RestClient,
@@ -22,6 +22,7 @@ import {
 } from '@naru/component';
 import { renewingCertificate } from '@naru/component/self-signed-certificate';
 import { Registry } from 'prom-client';
+import { BackendCertificates } from './backend-certificates.ts';
 import { BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import { SecretCertificates } from './certificates.ts';
 import { ClusterRouting } from './cluster-routing.ts';
@@ -43,6 +44,7 @@ import {
   slicePortsOf,
   sourceAddressFor,
 } from './plan/published-addresses.ts';
+import { RequestLimiter } from './plan/request/request-limiter.ts';
 import { ConnectionLimit } from './proxy/connection-limit.ts';
 import { EndpointPools } from './proxy/endpoint-pools.ts';
 import { IngressProxy } from './proxy/ingress-proxy.ts';
@@ -139,6 +141,7 @@ export async function start(options: IngressOptions, environment: Environment): 
     ownAddress === undefined
       ? undefined
       : cleanup.use(new ProxyInstances({ ...dependencies, id: environment.uuid(), address: ownAddress, details }));
+  const ofWatches = { client, clock, random, logger, transform: withoutManagedFields };
   const gateways = new GatewayRouting({
     informers,
     gatewayInformers,
@@ -150,15 +153,15 @@ export async function start(options: IngressOptions, environment: Environment): 
     podNetworkAddress,
     podCidrs: options.podCidrs ?? [],
     certificates,
+    authorities: cleanup.use(new BackendCertificates(configMaps, ofWatches)),
     random,
   });
   instances?.onChange(gateways.invalidate);
-  const authenticator = cleanup.use(
-    new BasicAuthenticator({ client, clock, random, logger, transform: withoutManagedFields }),
-  );
+  const authenticator = cleanup.use(new BasicAuthenticator(ofWatches));
+  const backendSecrets = cleanup.use(new BackendCertificates(secrets, ofWatches));
   const externalNames = options.externalNames && new ExternalNames(options.externalNames, clock);
-  const routing = new ClusterRouting({ informers, gateways, authenticator, externalNames });
-  const ofEvents = { ...dependencies, routing, authenticator, instances };
+  const routing = new ClusterRouting({ informers, gateways, authenticator, backendSecrets, externalNames });
+  const ofEvents = { ...dependencies, routing, authenticator, backendSecrets, instances };
   const createdClass = publishAddress === undefined ? undefined : ingressClass;
   cleanup.use(new IngressEvents({ ...ofEvents, ingressClass: createdClass })).start(stop.signal);
   const localAddressFor = (host: string): string | undefined =>
@@ -190,6 +193,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   const sources = { routing, gateways, certificates };
   const sites = { http: sharedSite('http', sources), https: sharedSite('https', sources) };
   const metrics = new IngressMetrics(registry);
+  const ofProxies = { pools, limiter: new RequestLimiter(), metrics, random, logger, accessLog };
   const certificateFor = (name: string): TlsMaterial | undefined => certificates.of(routing.secretFor(name));
   /** The standard ports of the process that this one replaces. */
   const inherited = new Set<string>();
@@ -200,7 +204,7 @@ export async function start(options: IngressOptions, environment: Environment): 
       extraHosts: distinct([...(options.extraBindAddresses ?? []), ...podAddresses]),
       publishedPorts: { http: options.publishedHttpPort, https: options.publishedHttpsPort },
       open: async (scheme, address, ports) => {
-        const proxy = new IngressProxy({ routing, pools, metrics, random, logger, accessLog, ports });
+        const proxy = new IngressProxy({ ...ofProxies, routing, ports });
         if (native !== undefined) return await native.open(address, sites[scheme], proxy);
         return await openListener({
           address,
@@ -252,16 +256,9 @@ export async function start(options: IngressOptions, environment: Environment): 
         },
         match: (request) => gateways.tableOf(gateway, port)?.match(request),
         endpoints: (backend) => routing.endpoints(backend),
+        tlsClientFor: async (tls) => await routing.tlsClientFor(tls),
       };
-      const proxy = new IngressProxy({
-        routing: own,
-        pools,
-        metrics,
-        random,
-        logger,
-        accessLog,
-        publicPort: port.port,
-      });
+      const proxy = new IngressProxy({ ...ofProxies, routing: own, publicPort: port.port });
       const address = { host, port: 0 };
       const site = gatewaySite(gateway, port, sources);
       // GRPCRoutes need HTTP/2 also without TLS.

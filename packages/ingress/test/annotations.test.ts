@@ -278,7 +278,7 @@ await t.test('other annotations of controllers and invalid values get events, an
     'konghq.com/strip-path',
     'nginx.ingress.kubernetes.io/proxy-buffering',
     'projectcontour.io/response-timeout',
-    'traefik.ingress.kubernetes.io/router.entrypoints',
+    'traefik.ingress.kubernetes.io/router.priority',
   ];
   await fixture.apply(
     'noisy',

@@ -44,6 +44,7 @@ function plan(routes: readonly KindedRoute[], change: Partial<GatewayInput> = {}
     ],
     gateways: [newGateway('web')],
     routes,
+    policies: [],
     routeKinds: ['HTTPRoute', 'GRPCRoute'],
     ports: { HTTP: [80, 6448], HTTPS: [443, 6449] },
     sharedAddresses: ['127.0.0.1'],
@@ -232,7 +233,7 @@ await t.test('an invalid rule fails its own requests, and the other rules are se
     [{ filters: [{ type: 'RequestRedirect', requestRedirect: { statusCode: 99 } }] }, /status code 99/u],
     [{ timeouts: { request: 'soon' } }, /timeouts.request/u],
     [{ retry: {} }, /retry/u],
-    [{ matches: [prefix('/bad'), { path: { type: 'RegularExpression', value: '/.*' } }] }, /RegularExpression/u],
+    [{ matches: [prefix('/bad'), { path: { type: 'RegularExpression', value: '/x(?!y)' } }] }, /not a valid RE2/u],
   ];
   for (const [change, message] of invalid) {
     const bad = { ...ruleTo('a', prefix('/bad')), ...change };
@@ -245,6 +246,67 @@ await t.test('an invalid rule fails its own requests, and the other rules are se
     t.equal(serviceFor(planned, '/'), 'a');
     t.same(tableOf(planned).match(asked('/bad')), { ingress: 'HTTPRoute default/part', backend: undefined });
   }
+});
+
+await t.test('a route without a valid rule fails its requests, and is not counted as attached', async (t) => {
+  const guard = newRoute('guard', {
+    rules: [{ ...ruleTo('a', prefix('/admin')), filters: [{ type: 'ExtensionRef' }] }],
+  });
+  const routes = [newRoute('site', { rules: [ruleTo('a')] }), guard];
+  t.same([serviceFor(plan(routes), '/'), serviceFor(plan(routes), '/admin')], ['a', undefined]);
+  t.equal(statusOf({}, {}, routes)?.listeners?.[0]?.attachedRoutes, 1);
+});
+
+await t.test('regular expressions match whole values, and an invalid one fails what it may have meant', async (t) => {
+  const type = 'RegularExpression';
+  const rules = [
+    ruleTo('root'),
+    ruleTo('path', { path: { type, value: '/(admin|metrics)' } }),
+    ruleTo('longer', prefix('/a/longer/prefix')),
+    ruleTo('short', { path: { type, value: '/a/.*' } }),
+    ruleTo('header', { headers: [{ type, name: 'x-team', value: 'q.' }] }),
+    ruleTo('query', { queryParams: [{ type, name: 'v', value: '[0-9]+' }] }),
+    ruleTo('invalid', { path: { type, value: '/private/(?!help).*' } }),
+    ruleTo('costly', { ...prefix('/costly'), queryParams: [{ type, name: 'q', value: '(.*a){300}b' }] }),
+  ];
+  const grpc = newRoute('grpc', { rules: [ruleTo('grpc', { method: { type, service: 'p[.].*', method: 'Get.*' } })] });
+  const planned = plan([newRoute('r', { rules }), { ...grpc, kind: 'GRPCRoute' }]);
+  const paths = {
+    '/metrics': 'path',
+    '/admins': 'root',
+    '/a/x': 'short',
+    '/a/longer/prefix': 'longer',
+    '/?v=12': 'query',
+    '/?v=1x': 'root',
+    '/private/x': undefined,
+  };
+  for (const [path, service] of Object.entries(paths)) t.equal(serviceFor(planned, path), service, path);
+  t.same(
+    ['qa', 'qas'].map((team) => serviceFor(planned, '/', { headers: { 'x-team': team } })),
+    ['header', 'root'],
+  );
+  const headers = { 'content-type': 'application/grpc' };
+  t.same(
+    ['/p.S/GetA', '/p.S/SetA'].map((path) => serviceFor(planned, path, { headers })),
+    ['grpc', 'root'],
+  );
+  t.equal(tableOf(planned).match(asked(`/costly?q=${'a'.repeat(10_000)}`))?.refusal?.status, 414);
+  t.equal(tableOf(plan([newRoute('r', { rules: rules.slice(0, 2) })])).pathsOf('h.example'), undefined);
+});
+
+await t.test('a Gateway with spec.addresses is not on the shared ports', async (t) => {
+  const routes = [newRoute('r', { rules: [ruleTo('a')] })];
+  for (const value of ['192.0.2.7', '127.0.0.1'])
+    t.equal(
+      serviceFor(plan(routes, { gateways: [newGateway('web', { addresses: [{ value }] })] }), '/'),
+      undefined,
+      value,
+    );
+  t.match(reasons(statusOf({ addresses: [{ value: '192.0.2.7' }] })?.conditions), { Programmed: 'True Programmed' });
+  t.match(statusOf({ addresses: [{ value: '127.0.0.1' }] })?.listeners?.[0]?.conditions[0], {
+    reason: 'PortUnavailable',
+    message: /spec.addresses/u,
+  });
 });
 
 await t.test("timeouts replace the proxy's, and fit into a timer", async (t) => {
@@ -296,7 +358,7 @@ function statusOf(
   const own = planned.listeners.some(({ isDedicated }) => isDedicated)
     ? { address: '192.0.2.7', message: '' }
     : undefined;
-  return gatewayStatus(gateway, planned, { own, shared: ['127.0.0.1'], published: ['127.0.0.1'] }, NEW);
+  return gatewayStatus(gateway, planned, { own, published: ['127.0.0.1'] }, NEW);
 }
 
 await t.test('listeners report their conflicts, ports and routes', async (t) => {
@@ -329,14 +391,13 @@ await t.test('listeners report their conflicts, ports and routes', async (t) => 
   t.equal(status?.listeners?.at(-1)?.attachedRoutes, 1);
 });
 
-await t.test("a Gateway on the ingress's own port or address is published there", async (t) => {
+await t.test("a Gateway on the ingress's own port is published there", async (t) => {
   const addresses = (...args: Parameters<typeof statusOf>): unknown =>
     statusOf(...args)?.addresses?.map(({ value }) => value);
   const shared = { ...http, name: 'shared', port: 6448 };
   t.same(addresses({}), ['192.0.2.7']);
   t.same(addresses({ listeners: [shared] }), ['127.0.0.1']);
   t.same(addresses({ listeners: [http, shared] }), ['192.0.2.7', '127.0.0.1']);
-  t.same(addresses({ addresses: [{ value: '127.0.0.1' }] }), ['127.0.0.1']);
   t.same(addresses({}, { hasOwnAddresses: false }), ['127.0.0.1']);
   t.match(reasons(statusOf({ addresses: [{ value: '192.0.2.8' }] })?.conditions), {
     Programmed: 'False AddressNotUsable',

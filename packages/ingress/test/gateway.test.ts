@@ -197,7 +197,7 @@ await t.test('invalid routes are rejected with a reason', async (t) => {
     ['mirror', { hostnames, rules: [{ filters: [{ type: 'RequestMirror' }] }] }, 'UnsupportedValue'],
     [
       'pattern',
-      { hostnames, rules: [{ matches: [{ path: { type: 'RegularExpression', value: '(a+)+$' } }] }] },
+      { hostnames, rules: [{ matches: [{ path: { type: 'RegularExpression', value: '/a(?!b)' } }] }] },
       'UnsupportedValue',
     ],
   ];

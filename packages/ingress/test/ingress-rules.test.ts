@@ -64,7 +64,7 @@ await t.test('hosts, paths, classes and balancing', async (t) => {
     });
     const seen = { service: 'exact', headers: { host } };
     t.match(await fixture.get(host, '/', { tls: cert }), { seen });
-    t.match(await fixture.get(host, '/long/path'), { seen }, 'TLS alone does not redirect');
+    t.match(await fixture.get(host, '/long/path', { tls: cert }), { seen });
     t.match(await fixture.get('eu.shop.test'), { seen: { service: 'wild', headers: { host: 'eu.shop.test' } } });
     for (const other of ['a.eu.shop.test', 'shop.test', '.shop.test', 'www.other.test'])
       t.not(await served(fixture, other), 'wild', other);

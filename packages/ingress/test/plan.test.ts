@@ -41,6 +41,8 @@ await t.test('paths are matched as the API describes them', (t) => {
     ['Prefix', '/aaa/bbb', '/aaa/bbbxyz', false],
     ['Prefix', '/Foo', '/foo', false],
     ['ImplementationSpecific', '/foo', '/foo/bar', true],
+    ['ImplementationSpecific', '/foo', '/foo.php', true],
+    ['ImplementationSpecific', '/foo/', '/foo.php', false],
     ['Prefix', '/admin', '/public/../admin', true],
     ['Prefix', '/admin', '//admin', true],
     ['Prefix', '/admin', '/%61dmin', true],

@@ -199,7 +199,7 @@ const kinds = [
   ['password', basic('users'), 401],
   ['range', { 'whitelist-source-range': '198.51.100.0/24' }, 403],
   ['server', { 'auth-url': 'https://login.invalid/check' }, 503],
-  ['unsupported', { 'auth-tls-secret': 'default/ca' }, 503],
+  ['unsupported', { 'configuration-snippet': 'deny all;' }, 503],
 ] as const;
 
 for (const [kind, protection, refusal] of kinds)

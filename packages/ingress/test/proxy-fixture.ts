@@ -10,6 +10,7 @@ import { IngressMetrics } from '../src/metrics.ts';
 import { normalizeHost, normalizePath } from '../src/plan/model/normal-url.ts';
 import type { BackendProtocol, Route } from '../src/plan/model/route.ts';
 import type { Endpoints } from '../src/plan/request/endpoints.ts';
+import { RequestLimiter } from '../src/plan/request/request-limiter.ts';
 import { ConnectionLimit } from '../src/proxy/connection-limit.ts';
 import { EndpointPools, type EndpointPoolsOptions } from '../src/proxy/endpoint-pools.ts';
 import { IngressProxy } from '../src/proxy/ingress-proxy.ts';
@@ -61,7 +62,15 @@ export class TestProxy implements AsyncDisposable {
     };
     const pools = (self.#pools = new EndpointPools({ timeoutMs: 60_000, ...options, clock }));
     const metrics = new IngressMetrics(new Registry());
-    const proxy = new IngressProxy({ routing, pools, metrics, random: () => 0, logger, accessLog: true });
+    const proxy = new IngressProxy({
+      routing,
+      pools,
+      limiter: new RequestLimiter(),
+      metrics,
+      random: () => 0,
+      logger,
+      accessLog: true,
+    });
     const address = { host: '127.0.0.1', port: 0 };
     const connectionLimit = new ConnectionLimit(maxConnections, logger);
     const listener = {

@@ -88,11 +88,7 @@ await t.test('Services and statuses list every proxy, and follow when the leader
   };
   await hostsAre('127.0.0.2', '127.0.0.3');
   const { status } = await client.get(gateways, 'pinned', { namespace });
-  t.same(
-    status?.addresses?.map(({ value }) => value),
-    ['127.0.0.2'],
-    'a Gateway may request the address of any proxy',
-  );
+  t.same(status?.addresses, [], 'the address of no proxy can be requested');
 
   const from = api.requests.length;
   await clock.advance(10_000);

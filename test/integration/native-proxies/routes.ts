@@ -222,7 +222,7 @@ await t.test('random rules and requests get the answers of the built-in proxy', 
   const plain = fc.constantFrom('a', 'a', 'ab', 'A', '');
   const odd = fc.constantFrom('.', '..', '%61', 'a%2fa', 'a;x', 'a%20', '%C3%A9', String.raw`a\a`, '.a', '%2e');
   const paths = fc.dictionary(
-    fc.tuple(fc.constantFrom('', 'Exact '), pathOf(plain)).map((each) => each.join('')),
+    fc.tuple(fc.constantFrom('', 'Exact ', 'ImplementationSpecific '), pathOf(plain)).map((each) => each.join('')),
     service,
     { maxKeys: 4 },
   );

@@ -3,9 +3,17 @@ import type { NativeProxyName } from '@naru/node';
 import { chooseProxy } from '../../../packages/ingress/test/proxy-under-test.ts';
 
 const files = [
-  ...['server', 'ingress-rules', 'annotations', 'protection', 'external-auth', 'gateway', 'tls'].map(
-    (name) => `../../../packages/ingress/test/${name}.test.ts`,
-  ),
+  ...[
+    'server',
+    'ingress-rules',
+    'annotations',
+    'protection',
+    'restrictions',
+    'backend-tls',
+    'external-auth',
+    'gateway',
+    'tls',
+  ].map((name) => `../../../packages/ingress/test/${name}.test.ts`),
   '../gateway-conformance.test.ts',
   '../ingress-go-client.test.ts',
   'messages.ts',

@@ -241,7 +241,7 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
   },
   'system:ingress': {
     rules: [
-      rule('list watch', 'core', 'secrets services'),
+      rule('list watch', 'core', 'configmaps secrets services'),
       rule('list watch', 'discovery.k8s.io', 'endpointslices'),
       rule('list watch', 'networking.k8s.io', 'ingresses ingressclasses'),
       rule('create', 'networking.k8s.io', 'ingressclasses'),
@@ -249,12 +249,16 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
       rule('update', 'networking.k8s.io', 'ingresses/status'),
       rule('list watch', 'core', 'namespaces'),
       rule('list watch', 'apiextensions.k8s.io', 'customresourcedefinitions'),
-      rule('list watch', 'gateway.networking.k8s.io', 'gatewayclasses gateways grpcroutes httproutes referencegrants'),
+      rule(
+        'list watch',
+        'gateway.networking.k8s.io',
+        'backendtlspolicies gatewayclasses gateways grpcroutes httproutes referencegrants',
+      ),
       rule('create', 'gateway.networking.k8s.io', 'gatewayclasses'),
       rule(
         'update',
         'gateway.networking.k8s.io',
-        'gatewayclasses/status gateways/status grpcroutes/status httproutes/status',
+        'backendtlspolicies/status gatewayclasses/status gateways/status grpcroutes/status httproutes/status',
       ),
       // For `blockOwnerDeletion`, if OwnerReferencesPermissionEnforcement is enabled.
       rule('update', 'gateway.networking.k8s.io', 'gateways/finalizers'),

@@ -1,13 +1,11 @@
 import { hash } from 'node:crypto';
 import { secrets, type Secret } from '@naru/api';
-import { SharedInformer, type SharedInformerDependencies } from '@naru/client';
-import { timeoutSignal } from '@naru/component';
+import type { SharedInformerDependencies } from '@naru/client';
+import { NamedObjects } from '../named-objects.ts';
 import type { BasicAuth } from '../plan/model/protection.ts';
 import { parseHtpasswd, type Htpasswd } from '../plan/request/htpasswd.ts';
 import { PasswordVerifier } from './password-verifier.ts';
 
-/** How long a request waits for the first list of a Secret. */
-const SYNC_MS_MAX = 2000;
 /** The time of a check grows with the password's length. htpasswd has the same limit. */
 const PASSWORD_BYTES_MAX = 256;
 /** Maximum number of remembered logins per Secret. */
@@ -23,51 +21,33 @@ interface Users extends Htpasswd {
 
 const keyOf = ({ namespace, secret }: BasicAuth): string => `${namespace}/${secret}`;
 
-/** Checks basic auth credentials against Secrets. It watches each Secret by name, so no other Secret is cached. */
+/** Checks basic auth credentials against Secrets. */
 export class BasicAuthenticator implements AsyncDisposable {
   readonly #dependencies: SharedInformerDependencies;
   readonly #verifier: PasswordVerifier;
-  readonly #informers = new Map<string, SharedInformer<Secret>>();
+  readonly #secrets: NamedObjects<Secret>;
   /** Keyed by the cached object, so a changed Secret forgets its logins. */
   readonly #users = new WeakMap<Secret, Partial<Record<BasicAuth['format'], Users>>>();
-  readonly #listeners: (() => void)[] = [];
-  readonly #stop = new AbortController();
 
   constructor(dependencies: SharedInformerDependencies) {
     this.#dependencies = dependencies;
     this.#verifier = new PasswordVerifier(dependencies.clock);
+    this.#secrets = new NamedObjects(secrets, dependencies);
   }
 
   /** Registers a listener for the first list and each change of a watched Secret. */
   onChange(listener: () => void): void {
-    this.#listeners.push(listener);
+    this.#secrets.onChange(listener);
   }
 
   /** Watches exactly the Secrets of these rules. */
   watch(rules: readonly BasicAuth[]): void {
-    const wanted = new Map(rules.map((each) => [keyOf(each), each]));
-    for (const [key, informer] of this.#informers) {
-      if (wanted.has(key)) continue;
-      this.#informers.delete(key);
-      void informer[Symbol.asyncDispose]();
-    }
-    const changed = (): void => {
-      for (const listener of this.#listeners) listener();
-    };
-    for (const [key, { namespace, secret }] of wanted) {
-      if (this.#informers.has(key) || this.#stop.signal.aborted) continue;
-      const options = { namespace, fieldSelector: `metadata.name=${secret}` };
-      const informer = new SharedInformer(secrets, options, this.#dependencies);
-      this.#informers.set(key, informer);
-      informer.addHandlers({ added: changed, updated: changed, deleted: changed });
-      informer.start(this.#stop.signal);
-      informer.synced().then(changed, () => undefined);
-    }
+    this.#secrets.watch(rules.map(keyOf));
   }
 
   /** The error in a rule's Secret, as an event message; undefined if the Secret is valid or has not been listed yet. */
   problemOf(rule: BasicAuth): string | undefined {
-    if (this.#informers.get(keyOf(rule))?.hasSynced !== true) return undefined;
+    if (!this.#secrets.hasSynced(keyOf(rule))) return undefined;
     const { users, problem } = this.#usersOf(rule) ?? { problem: 'does not exist' };
     if (problem === undefined) return undefined;
     const consequence = (users?.size ?? 0) === 0 ? 'Requests get 503' : 'Some users cannot log in';
@@ -76,9 +56,7 @@ export class BasicAuthenticator implements AsyncDisposable {
 
   /** @param authorization the request's Authorization header */
   async authenticate(rule: BasicAuth, authorization: string): Promise<Authentication> {
-    const informer = this.#informers.get(keyOf(rule));
-    if (informer?.hasSynced === false)
-      await informer.synced({ signal: timeoutSignal(SYNC_MS_MAX) }).catch(() => undefined);
+    await this.#secrets.synced(keyOf(rule));
     const known = this.#usersOf(rule);
     const [decoy] = known?.users.values() ?? [];
     if (known === undefined || decoy === undefined) return 'unavailable';
@@ -107,13 +85,11 @@ export class BasicAuthenticator implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#stop.abort(new Error('the basic authenticator is disposed'));
-    const parts = [this.#verifier, ...this.#informers.values()];
-    await Promise.all(parts.map(async (each) => await each[Symbol.asyncDispose]()));
+    await Promise.all([this.#verifier, this.#secrets].map(async (each) => await each[Symbol.asyncDispose]()));
   }
 
   #usersOf(rule: BasicAuth): Users | undefined {
-    const secret = this.#informers.get(keyOf(rule))?.get(rule.namespace, rule.secret);
+    const secret = this.#secrets.get(keyOf(rule));
     if (secret === undefined) return undefined;
     const parsed = this.#users.get(secret) ?? {};
     this.#users.set(secret, parsed);

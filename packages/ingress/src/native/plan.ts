@@ -65,7 +65,7 @@ export interface Upstream {
 }
 
 export interface NativePath {
-  /** A prefix ends with a slash. An exact path wins, and then the longest prefix. */
+  /** A prefix is one of the path as a string. An exact path wins, and then the longest prefix. */
   readonly path: string;
   readonly isExact: boolean;
   /** Undefined if no rule matches. */
@@ -120,9 +120,13 @@ function planPaths(site: Site, host: string, options: PlanOptions): readonly Nat
   if (!literals.every((each) => plainPath.test(each))) return 'long path or special characters';
   const bases = [...new Set(['', ...literals.map((each) => each.replace(/\/$/u, ''))])].sort();
   const exact = [...new Set([...bases, ...literals])].filter((each) => each !== '').sort();
+  const routeAfter = (prefix: string): Route | undefined => routeAt(site, host, prefix + OTHER);
+  const endsWithinSegment = (path: string): boolean =>
+    path !== '' && routeAfter(path) !== routeAfter(path.slice(0, -1));
   const candidates = [
     ...exact.map((path) => ({ path, isExact: true })),
     ...bases.map((path) => ({ path: `${path}/`, isExact: false })),
+    ...bases.filter(endsWithinSegment).map((path) => ({ path, isExact: false })),
   ];
   const paths: NativePath[] = [];
   for (const { path, isExact } of candidates) {
@@ -153,7 +157,9 @@ function unsupported(route: Route, { isEncrypted }: Site): string | undefined {
     responseHeaders: filters?.responseHeaders.length && 'header filter',
     urlRewrite: (filters?.urlRewrite?.hostname ?? filters?.urlRewrite?.path) !== undefined && 'rewrite',
     redirect: filters?.redirect && 'redirect',
-    requiresHttps: filters?.requiresHttps === true && !isEncrypted && 'redirect',
+    requiresHttps: route.requiresHttps === true && !isEncrypted && 'redirect',
+    tls: transport?.tls && 'TLS to the backend',
+    throttle: transport?.throttle && 'rate limit',
     cors: filters?.cors && 'CORS',
     requestTimeoutMs: transport?.requestTimeoutMs && 'request timeout',
     backendRequestTimeoutMs: transport?.backendRequestTimeoutMs && 'request timeout',

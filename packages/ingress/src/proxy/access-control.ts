@@ -1,30 +1,42 @@
-/** Applies the access rules of routes: source ranges, basic auth and external authentication. */
+/** Applies the access rules of routes: source ranges, request limits, basic auth and external authentication. */
 import type { ResponseHead } from '@naru/component';
 import { accessOf, type BasicAuth, type ExternalAuth, type Protection } from '../plan/model/protection.ts';
 import type { BackendProtocol, HeaderFilter, RequestAttributes, Route } from '../plan/model/route.ts';
 import { expandUrl } from '../plan/model/url-template.ts';
 import type { Endpoints } from '../plan/request/endpoints.ts';
 import { rewriteUrl } from '../plan/request/filters.ts';
+import type { RequestLimiter } from '../plan/request/request-limiter.ts';
 import type { EndpointPools } from './endpoint-pools.ts';
 import { forwardedRequest, toRecord } from './headers.ts';
 import { AUTH_TIMEOUT_MS } from './limits.ts';
 import { ProxyError, type ClientResponse } from './proxy-error.ts';
 import type { Routing } from './routing.ts';
 import { sendSubrequest } from './subrequest.ts';
+import type { TlsClient } from './tls-client.ts';
 
 export interface Incoming {
   readonly request: RequestAttributes;
   readonly response: ClientResponse;
   /** The client's IP address. */
   readonly client: string;
+  /** Calls the listener when the response has closed, or at once if that has happened. */
+  readonly onClose: (listener: () => void) => void;
 }
 
 export interface AccessControlOptions {
   readonly routing: Routing;
   readonly pools: EndpointPools;
+  readonly limiter: RequestLimiter;
   readonly random: () => number;
   /** The value of X-Forwarded-Port; defaults to the listener's port. */
   readonly publicPort?: number | undefined;
+}
+
+interface AuthTarget {
+  readonly url: string;
+  readonly protocol: BackendProtocol;
+  readonly endpoints: Endpoints | undefined;
+  readonly tls?: TlsClient | undefined;
 }
 
 type Headers = NonNullable<HeaderFilter['add']>;
@@ -54,6 +66,24 @@ export class AccessControl {
 
   constructor(options: AccessControlOptions) {
     this.#options = options;
+  }
+
+  /** Counts the request against the route's limits. @throws ProxyError with ingress-nginx's status if it exceeds one */
+  admit({ protections = [] }: Route, { client, onClose }: Incoming): void {
+    const { limiter, pools } = this.#options;
+    for (const limits of new Set(protections.flatMap((each) => each.limits ?? []))) {
+      const release = limiter.admit(limits, client, pools.clock.monotonic());
+      if (release === undefined) throw new ProxyError(503, 'too many requests from this address');
+      onClose(release);
+    }
+  }
+
+  /** @throws ProxyError if the route's certificates are missing or invalid */
+  async tlsClientOf({ transport }: Route): Promise<TlsClient | undefined> {
+    if (transport?.tls === undefined) return undefined;
+    const client = await this.#options.routing.tlsClientFor?.(transport.tls);
+    if (client === undefined) throw new ProxyError(503, 'the CA certificate for the backend is missing or invalid');
+    return client;
   }
 
   /**
@@ -110,7 +140,7 @@ export class AccessControl {
     const { pools, random, publicPort } = this.#options;
     const { request, response } = incoming;
     const host = expandUrl(auth.authority, request);
-    const { url, protocol, endpoints } = await this.#locate(auth, incoming);
+    const { url, protocol, endpoints, tls } = await this.#locate(auth, incoming);
     const { addresses = [] } = endpoints ?? {};
     if (addresses.length === 0) {
       const cause = new Error(endpoints?.problem ?? `no ready endpoints for ${host}`);
@@ -137,6 +167,7 @@ export class AccessControl {
       {
         pools,
         protocol,
+        tls,
         addresses: [...addresses.slice(first), ...addresses.slice(0, first)],
         timeoutMs: AUTH_TIMEOUT_MS,
       },
@@ -148,7 +179,7 @@ export class AccessControl {
   async #locate(
     { server, ingressPort, authority, target }: ExternalAuth,
     { request, client }: Incoming,
-  ): Promise<{ readonly url: string; readonly protocol: BackendProtocol; readonly endpoints: Endpoints | undefined }> {
+  ): Promise<AuthTarget> {
     const { routing } = this.#options;
     const url = expandUrl(target, request);
     if (server !== undefined)
@@ -167,7 +198,8 @@ export class AccessControl {
     const { backend, filters, transport } = route;
     const endpoints = await routing.endpoints(backend);
     const protocol = transport?.protocol ?? endpoints?.protocol ?? 'http';
-    return { url: rewriteUrl(url, filters?.urlRewrite?.path, filters?.prefix ?? ''), protocol, endpoints };
+    const tls = await this.tlsClientOf(route);
+    return { url: rewriteUrl(url, filters?.urlRewrite?.path, filters?.prefix ?? ''), protocol, endpoints, tls };
   }
 }
 

@@ -4,7 +4,7 @@ import { isIP, type Socket } from 'node:net';
 import { formatHead, type Cancel, type Clock, type FieldList, type ResponseHead } from '@naru/component';
 import { Http2Response } from '@naru/component/http2';
 import { normalizeHost } from '../plan/model/normal-url.ts';
-import type { RouteFilters, Transport } from '../plan/model/route.ts';
+import type { RouteFilters, Throttle, Transport } from '../plan/model/route.ts';
 import {
   NoResponseError,
   type BackendConnection,
@@ -23,6 +23,8 @@ import { tunnel, wasOffered } from './upgrade.ts';
 /** Idempotent methods, which are safe to retry. */
 const idempotent: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE']);
 const noBytes = Buffer.alloc(0);
+/** How much a throttled response may catch up after a late timer or a silent backend. */
+const THROTTLE_SLACK_MS = 100;
 
 /** The request was never sent or is safe to repeat, so it can be retried on another endpoint. "of Service …" completes its message. */
 export class RetriableError extends ProxyError {
@@ -70,6 +72,10 @@ export class Attempt implements ResponseHandler {
   /** Whether the response head is waiting to be sent together with the first part of the body. */
   #isHeadBuffered = false;
   #earlyHints = 0;
+  /** The bytes of a throttled response body so far, and the time at which the rate allows more. */
+  #throttled: { bytes: number; readyAtMs: number } | undefined;
+  /** Set while a throttled response is paused. */
+  #cancelPause: Cancel | undefined;
 
   constructor(options: AttemptOptions) {
     this.#options = options;
@@ -129,10 +135,11 @@ export class Attempt implements ResponseHandler {
       this.#stream?.pause();
       response.once('drain', () => {
         this.#isClientBlocked = false;
-        this.#stream?.resume();
-        this.#progress();
+        this.#resume();
       });
     }
+    const { throttle } = this.#options.transport;
+    if (throttle !== undefined) this.#throttle(throttle, chunk.length);
     this.#progress();
   }
 
@@ -183,6 +190,29 @@ export class Attempt implements ResponseHandler {
     if (cause instanceof ProxyError) this.#settle(cause);
     else if (isRepeatable) this.#settle(new RetriableError(502, 'no response from an endpoint', { cause }));
     else this.#settle(new ProxyError(502, BACKEND_FAILED, { cause }));
+  }
+
+  /** Pauses the backend until the bytes that were sent are within the rate. */
+  #throttle({ bytesPerSecond, afterBytes }: Throttle, chunkBytes: number): void {
+    const { clock } = this.#options;
+    const nowMs = clock.monotonic();
+    const state = (this.#throttled ??= { bytes: 0, readyAtMs: nowMs });
+    state.bytes += chunkBytes;
+    const countedBytes = Math.min(chunkBytes, state.bytes - afterBytes);
+    if (countedBytes <= 0) return;
+    state.readyAtMs = Math.max(state.readyAtMs, nowMs - THROTTLE_SLACK_MS) + (1000 * countedBytes) / bytesPerSecond;
+    if (state.readyAtMs <= nowMs) return;
+    this.#stream?.pause();
+    this.#cancelPause?.();
+    this.#cancelPause = clock.after(state.readyAtMs - nowMs, () => {
+      this.#cancelPause = undefined;
+      this.#resume();
+    });
+  }
+
+  #resume(): void {
+    if (!this.#isClientBlocked && this.#cancelPause === undefined) this.#stream?.resume();
+    this.#progress();
   }
 
   #send(connection: BackendConnection): void {
@@ -248,7 +278,8 @@ export class Attempt implements ResponseHandler {
     if (this.#isDone) return;
     const { transport, timeoutMs, timer } = this.#options;
     const wait = this.#wait();
-    if (wait === 'response') timer.restart(transport.readTimeoutMs ?? timeoutMs);
+    if (wait === 'response' && this.#cancelPause !== undefined) timer.restart(0);
+    else if (wait === 'response') timer.restart(transport.readTimeoutMs ?? timeoutMs);
     else if (wait === 'backend-read') timer.restart(transport.sendTimeoutMs ?? timeoutMs);
     else timer.restart(CLIENT_STALL_TIMEOUT_MS);
   }
@@ -260,6 +291,7 @@ export class Attempt implements ResponseHandler {
     const { request, timer } = this.#options;
     this.#isDone = true;
     this.#cancelDeadline?.();
+    this.#cancelPause?.();
     timer.restart(CLIENT_STALL_TIMEOUT_MS);
     // The rest of the body is discarded.
     if (this.#isUploading) request.resume();

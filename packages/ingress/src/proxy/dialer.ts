@@ -1,22 +1,24 @@
 import { connect, type Socket } from 'node:net';
-import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
+import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { startTimeout, type Clock } from '@naru/component';
 import type { ConnectOptions } from './backend.ts';
+import { connectionOptionsOf, type TlsClient } from './tls-client.ts';
 
 export interface DialerOptions {
   /** HOST:PORT, with an IP address or a host name. */
   readonly address: string;
   /** The ALPN protocol to offer over TLS; undefined connects without TLS. */
   readonly alpn: 'http/1.1' | 'h2' | undefined;
+  readonly tls: TlsClient | undefined;
   readonly localAddressFor: ((backendHost: string) => string | undefined) | undefined;
   readonly clock: Clock;
 }
 
-/** Opens the TCP or TLS connections to one endpoint. Backend certificates are not verified. */
+/** Opens the TCP or TLS connections to one endpoint. */
 export class Dialer {
   readonly #options: DialerOptions;
   readonly #sockets = new Set<Socket>();
-  #secureContext: SecureContext | undefined;
+  #tlsOptions: ConnectionOptions | undefined;
 
   constructor(options: DialerOptions) {
     this.#options = options;
@@ -61,7 +63,7 @@ export class Dialer {
   }
 
   #open(serverName: string): Socket {
-    const { address, alpn, localAddressFor } = this.#options;
+    const { address, alpn, tls, localAddressFor } = this.#options;
     const colon = address.lastIndexOf(':');
     const host = address.slice(0, colon).replaceAll(/[[\]]/gu, '');
     const localAddress = localAddressFor?.(host);
@@ -71,13 +73,7 @@ export class Dialer {
       ...(localAddress === undefined ? {} : { localAddress }),
     };
     if (alpn === undefined) return connect(target);
-    const secureContext = (this.#secureContext ??= createSecureContext());
-    return connectTls({
-      ...target,
-      secureContext,
-      servername: serverName,
-      ALPNProtocols: [alpn],
-      rejectUnauthorized: false,
-    });
+    this.#tlsOptions ??= connectionOptionsOf(tls);
+    return connectTls({ ...target, servername: serverName, ALPNProtocols: [alpn], ...this.#tlsOptions });
   }
 }

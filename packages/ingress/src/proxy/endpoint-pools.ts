@@ -5,6 +5,7 @@ import { Dialer } from './dialer.ts';
 import { Http1Pool } from './http1-pool.ts';
 import { Http2Endpoint } from './http2-endpoint.ts';
 import { ENDPOINT_REQUESTS_MAX } from './limits.ts';
+import type { TlsClient } from './tls-client.ts';
 
 /** How often idle connections and empty pools are removed. */
 const SWEEP_INTERVAL_MS = 2000;
@@ -21,12 +22,12 @@ export interface EndpointPoolsOptions {
   readonly requestsMax?: number;
 }
 
-/** Keeps one connection pool per backend endpoint and protocol. */
+/** Keeps one connection pool per backend endpoint, protocol and TLS client. */
 export class EndpointPools implements AsyncDisposable {
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly #options: EndpointPoolsOptions;
-  /** Pools by protocol and address. */
+  /** Pools by protocol, and then by address and TLS client. */
   readonly #pools: Readonly<Record<BackendProtocol, Map<string, Pool>>> = {
     http: new Map(),
     https: new Map(),
@@ -43,13 +44,14 @@ export class EndpointPools implements AsyncDisposable {
   }
 
   /** The endpoint's pool; undefined if it is at its limit of requests in flight. */
-  get(protocol: BackendProtocol, address: string): Pool | undefined {
-    let pool = this.#pools[protocol].get(address);
+  get(protocol: BackendProtocol, address: string, tls?: TlsClient): Pool | undefined {
+    const key = tls === undefined ? address : `${address} ${tls.id}`;
+    let pool = this.#pools[protocol].get(key);
     if (pool === undefined) {
       const { clock, localAddressFor } = this.#options;
-      const dialer = new Dialer({ address, alpn: alpnOf[protocol], localAddressFor, clock });
+      const dialer = new Dialer({ address, alpn: alpnOf[protocol], tls, localAddressFor, clock });
       pool = protocol === 'h2c' || protocol === 'h2' ? new Http2Endpoint(dialer, clock) : new Http1Pool(dialer, clock);
-      this.#pools[protocol].set(address, pool);
+      this.#pools[protocol].set(key, pool);
     }
     return pool.active < (this.#options.requestsMax ?? ENDPOINT_REQUESTS_MAX) ? pool : undefined;
   }
@@ -62,9 +64,9 @@ export class EndpointPools implements AsyncDisposable {
   #sweepLater(): Cancel {
     return this.clock.after(SWEEP_INTERVAL_MS, () => {
       for (const pools of Object.values(this.#pools))
-        for (const [address, pool] of pools) {
+        for (const [key, pool] of pools) {
           pool.sweep();
-          if (pool.isEmpty) pools.delete(address);
+          if (pool.isEmpty) pools.delete(key);
         }
       this.#cancel = this.#sweepLater();
     });

@@ -9,6 +9,7 @@ import { CLIENT_STALL_TIMEOUT_MS, LINGER_TIMEOUT_MS, TIMED_OUT_CLOSE_MS } from '
 import { BACKEND_TIMED_OUT, ProxyError, sendReply, type ClientResponse } from './proxy-error.ts';
 import { isGrpc, isRelayed, type ClientRequest } from './request-target.ts';
 import { StallTimer } from './stall-timer.ts';
+import { protocolWith, type TlsClient } from './tls-client.ts';
 
 const noBytes = Buffer.alloc(0);
 const noTransport: Transport = {};
@@ -31,6 +32,7 @@ export interface Forwarding {
 export interface Endpoint {
   readonly protocol: BackendProtocol;
   readonly address: string;
+  readonly tls: TlsClient | undefined;
 }
 
 export class Exchange {
@@ -53,6 +55,10 @@ export class Exchange {
     return this.#options.pools.clock.monotonic() - this.#startedAt;
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /** Whether the whole response was sent. */
   get isComplete(): boolean {
     const { response } = this.#options;
@@ -64,11 +70,11 @@ export class Exchange {
     if (this.#isClosed) return;
     const { request, response, upgrade, pools, publicPort } = this.#options;
     const forwarded = forwardedRequest(request, { filters, publicPort, upgrade });
-    const protocol = this.#protocolFor(transport.protocol ?? endpoint.protocol);
+    const protocol = this.#protocolFor(protocolWith(endpoint.tls, transport.protocol ?? endpoint.protocol));
     const isTls = protocol === 'https' || protocol === 'h2';
     const { clock, timeoutMs } = pools;
     for (let mayReuse = true; !this.#isClosed; mayReuse = false) {
-      const pool = pools.get(protocol, endpoint.address);
+      const pool = pools.get(protocol, endpoint.address, endpoint.tls);
       if (pool === undefined) throw new RetriableError(503, 'too many requests in flight to an endpoint');
       const deadlineMs = this.#deadlineMs(transport);
       const timer = this.#timer;

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { upgradeResponse, type Logger } from '@naru/component';
 import type { IngressMetrics } from '../metrics.ts';
 import type { Ports, RequestAttributes, Route } from '../plan/model/route.ts';
+import type { RequestLimiter } from '../plan/request/request-limiter.ts';
 import { RetriableError } from './attempt.ts';
 import type { EndpointPools } from './endpoint-pools.ts';
 import { Exchange } from './exchange.ts';
@@ -17,6 +18,8 @@ import { upgradeOffer } from './upgrade.ts';
 interface IngressProxyOptions {
   readonly routing: Routing;
   readonly pools: EndpointPools;
+  /** Shared by all listeners. */
+  readonly limiter: RequestLimiter;
   readonly metrics: IngressMetrics;
   readonly random: () => number;
   readonly logger: Logger;
@@ -94,11 +97,18 @@ export class IngressProxy {
         ingress: route?.ingress,
       });
     });
+    const onClose = (listener: () => void): void =>
+      exchange.isClosed ? listener() : void response.once('close', listener);
     const serve = async (): Promise<void> => {
       const attributes = this.#attributesOf(request);
       route = this.#options.routing.match(attributes);
       if (route === undefined) throw new ProxyError(404, 'no Ingress or HTTPRoute matches this host and path');
-      const decided = this.#filters.apply(route, { request: attributes, response, client: isBackup ? '' : client });
+      const decided = this.#filters.apply(route, {
+        request: attributes,
+        response,
+        client: isBackup ? '' : client,
+        onClose,
+      });
       const target = decided instanceof Promise ? await decided : decided;
       if (target === undefined) return;
       route = target.route;
@@ -132,11 +142,11 @@ export class IngressProxy {
   }
 
   /** Forwards to successive endpoints, up to TRIES_MAX, while that fails with a RetriableError. */
-  async #tryEndpoints({ route, protocol, addresses }: Target, exchange: Exchange): Promise<void> {
+  async #tryEndpoints({ route, protocol, addresses, tls }: Target, exchange: Exchange): Promise<void> {
     let failure: RetriableError | undefined;
     for (const address of addresses.slice(0, TRIES_MAX)) {
       try {
-        await exchange.forward(route, { protocol, address });
+        await exchange.forward(route, { protocol, address, tls });
         return;
       } catch (error) {
         if (!(error instanceof RetriableError)) throw error;

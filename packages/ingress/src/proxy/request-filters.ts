@@ -1,6 +1,7 @@
 /** Everything that is decided between matching a route and forwarding a request, for Ingresses and Gateway routes alike. */
 import type { Protection } from '../plan/model/protection.ts';
-import type { BackendProtocol, Cors, RequestAttributes, Route } from '../plan/model/route.ts';
+import type { BackendProtocol, Cors, Redirect, RequestAttributes, Route } from '../plan/model/route.ts';
+import { expandUrl } from '../plan/model/url-template.ts';
 import { bySession, byAffinity, selectsCanary, sessionCookie, sessionOf } from '../plan/request/balancing.ts';
 import type { Endpoints } from '../plan/request/endpoints.ts';
 import { allowedOrigin, locationOf, rewriteUrl } from '../plan/request/filters.ts';
@@ -14,9 +15,10 @@ import {
 import { ProxyError, sendReply } from './proxy-error.ts';
 import { isGrpc } from './request-target.ts';
 import type { Routing } from './routing.ts';
+import type { TlsClient } from './tls-client.ts';
 
 /** ACME servers fetch HTTP-01 challenges over plain HTTP, before the host has a certificate. */
-const ACME_PREFIX = '/.well-known/acme-challenge/';
+const acmeChallenge = /^\/\.well-known\/acme-challenge\/[\w-]+$/u;
 
 /** Where a request is forwarded. */
 export interface Target {
@@ -25,6 +27,7 @@ export interface Target {
   readonly protocol: BackendProtocol;
   /** The endpoints, in the order to try. */
   readonly addresses: readonly string[];
+  readonly tls?: TlsClient | undefined;
 }
 
 export class RequestFilters {
@@ -41,26 +44,29 @@ export class RequestFilters {
   }
 
   /**
-   * Applies, in this order: source ranges, redirects, CORS, authentication, the canary and session affinity. It may set response
-   * headers. Returns undefined if it has answered the request, and a promise only if it may have to wait.
+   * Applies, in this order: source ranges, redirects, CORS, request limits, authentication, the canary and session affinity.
+   * It may set response headers. Returns undefined if it has answered the request, and a promise only if it may have to wait.
    * @throws ProxyError if the request is refused or there is no endpoint
    */
   apply(route: Route, incoming: Incoming): Target | undefined | Promise<Target> {
     if (route.refusal !== undefined) throw new ProxyError(route.refusal.status, route.refusal.message);
     const logins = requiredLogins(route, incoming.client);
-    if (redirect(route, incoming) || answerCors(route.filters?.cors, incoming)) return undefined;
+    if (redirect(route, logins, incoming) || answerCors(route.filters?.cors, incoming)) return undefined;
     checkRewrite(route, incoming.request);
-    return route.protections === undefined && route.canary === undefined
+    return (route.protections ?? route.canary ?? route.transport?.tls) === undefined
       ? this.#targetOf(route, incoming)
       : this.#authenticateAndPick(route, logins, incoming);
   }
 
   async #authenticateAndPick(main: Route, logins: readonly Protection[], incoming: Incoming): Promise<Target> {
+    this.#access.admit(main, incoming);
     const add = [...(await this.#access.authenticate(logins, incoming))];
     const route = await this.#pick(main, incoming.request);
-    if (route !== main)
+    if (route !== main) {
+      this.#access.admit(route, incoming);
       add.push(...(await this.#access.authenticate(requiredLogins(route, incoming.client), incoming)));
-    const target = await this.#targetOf(route, incoming);
+    }
+    const target = { tls: await this.#access.tlsClientOf(route), ...(await this.#targetOf(route, incoming)) };
     // A client's copies are dropped also if its address has spared it the authentication.
     const names = [main, route].flatMap(({ protections = [] }) =>
       protections.flatMap(({ externalAuth }) => externalAuth?.responseHeaders ?? []),
@@ -125,12 +131,19 @@ export function serviceNameOf({ backend }: Route): string {
 }
 
 /** Sends a redirect if the route asks for one. Returns whether it did. */
-function redirect({ filters }: Route, { request, response }: Incoming): boolean {
-  if (filters === undefined) return false;
-  const needsHttps = filters.requiresHttps === true && !request.isEncrypted && !request.path.startsWith(ACME_PREFIX);
-  const wanted = needsHttps ? { scheme: 'https', statusCode: 308 } : filters.redirect;
+function redirect(
+  { filters, requiresHttps }: Route,
+  logins: readonly Protection[],
+  { request, response }: Incoming,
+): boolean {
+  const needsHttps =
+    requiresHttps === true && !request.isEncrypted && (logins.length > 0 || !acmeChallenge.test(request.path));
+  const wanted: Redirect | undefined = needsHttps ? { scheme: 'https', statusCode: 308 } : filters?.redirect;
   if (wanted === undefined) return false;
-  const location = locationOf(wanted, { ...request, url: request.path + request.query }, filters.prefix);
+  const location =
+    wanted.location === undefined
+      ? locationOf(wanted, { ...request, url: request.path + request.query }, filters?.prefix ?? '')
+      : expandUrl(wanted.location, request);
   sendReply(response, { status: wanted.statusCode ?? 302, headers: { location } });
   return true;
 }

@@ -5,10 +5,12 @@ import { serverNameOf } from './attempt.ts';
 import { NoResponseError, type BackendConnection, type BackendRequest } from './backend.ts';
 import type { EndpointPools } from './endpoint-pools.ts';
 import { CONNECT_TIMEOUT_MS, TRIES_MAX } from './limits.ts';
+import { protocolWith, type TlsClient } from './tls-client.ts';
 
 interface SubrequestOptions {
   readonly pools: EndpointPools;
   readonly protocol: BackendProtocol;
+  readonly tls: TlsClient | undefined;
   /** The endpoints, in the order to try. */
   readonly addresses: readonly string[];
   /** For the whole response of one endpoint. */
@@ -17,13 +19,14 @@ interface SubrequestOptions {
 
 /** The request must have no body and be safe to repeat. @throws Error if no endpoint responds */
 export async function sendSubrequest(request: BackendRequest, options: SubrequestOptions): Promise<ResponseHead> {
-  const { pools, protocol, addresses } = options;
+  const { pools, tls, addresses } = options;
+  const protocol = protocolWith(tls, options.protocol);
   const serverName = protocol === 'https' || protocol === 'h2' ? serverNameOf(request.host) : '';
   let cause: unknown;
   for (const address of addresses.slice(0, TRIES_MAX))
     // The endpoint may have closed an idle connection just now, so a new one is tried as well.
     for (const isNew of [false, true]) {
-      const pool = pools.get(protocol, address);
+      const pool = pools.get(protocol, address, tls);
       const connection = isNew
         ? await pool
             ?.connect({ serverName, timeoutMs: CONNECT_TIMEOUT_MS })

@@ -2,10 +2,18 @@
 import { keyOf, labelSelectorFrom, namespaceOf, type Labels, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
 import { byAge, proxyChoiceProblem } from '../model/route.ts';
+import { BackendTlsPolicies, type PlannedPolicy } from './backend-tls-policy.ts';
 import { no, yes, type Finding } from './finding.ts';
 import { commonHostname } from './hostnames.ts';
 import { planGateway, type ListenerInput, type ListenerPlan, type PlannedGateway } from './listeners.ts';
-import { GATEWAY_GROUP, gatewayController, type Gateway, type GatewayClass, type ParentReference } from './objects.ts';
+import {
+  GATEWAY_GROUP,
+  gatewayController,
+  type BackendTLSPolicy,
+  type Gateway,
+  type GatewayClass,
+  type ParentReference,
+} from './objects.ts';
 import { compileRoute, routeKey, type CompiledRoute, type KindedRoute } from './route-rules.ts';
 
 /** The cluster state from which Gateways are planned. */
@@ -13,6 +21,7 @@ export interface GatewayInput extends ListenerInput {
   readonly classes: readonly GatewayClass[];
   readonly gateways: readonly Stored<Gateway>[];
   readonly routes: readonly KindedRoute[];
+  readonly policies: readonly Stored<BackendTLSPolicy>[];
   /** The labels of a namespace; undefined if it does not exist. */
   readonly labelsOf: (namespace: string) => Labels | undefined;
 }
@@ -29,25 +38,35 @@ export interface GatewayPlan {
   readonly gateways: ReadonlyMap<string, PlannedGateway>;
   /** By route kind and key: the parentRefs that name one of those Gateways. */
   readonly parents: ReadonlyMap<string, readonly ParentPlan[]>;
+  /** All BackendTLSPolicies by key. */
+  readonly policies: ReadonlyMap<string, PlannedPolicy>;
 }
 
 export function planGateways(input: GatewayInput): GatewayPlan {
-  const classes = new Set(input.classes.filter(({ spec }) => spec?.controllerName === gatewayController).map(keyOf));
-  const gateways = new Map(
-    input.gateways
-      .filter(({ spec }) => classes.has(spec?.gatewayClassName))
-      .toSorted(byAge)
-      .map((gateway) => [keyOf(gateway), planGateway(gateway, input)]),
+  const classes = new Map(
+    input.classes.filter(({ spec }) => spec?.controllerName === gatewayController).map((each) => [keyOf(each), each]),
   );
+  const gateways = new Map(
+    input.gateways.toSorted(byAge).flatMap((gateway) => {
+      const ofClass = classes.get(gateway.spec?.gatewayClassName);
+      return ofClass === undefined ? [] : [[keyOf(gateway), planGateway(gateway, ofClass, input)] as const];
+    }),
+  );
+  const policies = new BackendTlsPolicies(input.policies, input);
   const parents = new Map(
     input.routes
       .toSorted((a, b) => byAge(a.route, b.route))
-      .map((source) => [routeKey(source), planRoute(source, gateways, input)]),
+      .map((source) => [routeKey(source), planRoute(source, gateways, policies, input)]),
   );
-  return { classes, gateways, parents };
+  return { classes: new Set(classes.keys()), gateways, parents, policies: policies.all };
 }
 
-function planRoute(source: KindedRoute, gateways: GatewayPlan['gateways'], input: GatewayInput): ParentPlan[] {
+function planRoute(
+  source: KindedRoute,
+  gateways: GatewayPlan['gateways'],
+  policies: BackendTlsPolicies,
+  input: GatewayInput,
+): ParentPlan[] {
   const { route } = source;
   const parentRefs: readonly ParentReference[] = Array.isArray(route.spec?.parentRefs) ? route.spec.parentRefs : [];
   let compiled: CompiledRoute | undefined;
@@ -55,9 +74,10 @@ function planRoute(source: KindedRoute, gateways: GatewayPlan['gateways'], input
     const parent = gateways.get(gatewayKeyOf(parentRef, namespaceOf(route)));
     if (parent === undefined) return [];
     try {
-      compiled ??= compileRoute(source, input);
+      compiled ??= compileRoute(source, input, policies);
       const refusal = attach({ ...source, ...compiled }, parentRef, parent, input);
       const findings = [refusal ?? yes('Accepted', 'Accepted', proxyChoiceProblem(route)), compiled.resolvedRefs];
+      if (refusal === undefined) for (const { ancestors } of compiled.policies) ancestors.add(keyOf(parent.gateway));
       // The API requires this prefix, and allows the condition only while it is true.
       if (refusal === undefined && compiled.problems.length > 0)
         findings.push(yes('PartiallyInvalid', 'UnsupportedValue', `Dropped Rule ${compiled.problems.join('; ')}`));
@@ -75,7 +95,7 @@ function gatewayKeyOf(parentRef: ParentReference | null, routeNamespace: string)
   return group === GATEWAY_GROUP && kind === 'Gateway' && isNamed ? `${namespace}/${name}` : '';
 }
 
-/** Adds the route to the listeners that a parentRef selects. Returns an Accepted=False condition if there are none. */
+/** Adds the route to the listeners that a parentRef selects. Returns an Accepted=False condition if there are none, or if no rule is valid. */
 function attach(
   source: KindedRoute & CompiledRoute,
   { sectionName, port }: ParentReference,
@@ -101,9 +121,9 @@ function attach(
   });
   if (named.length === 0)
     return refused('NoMatchingListenerHostname', "no hostname of the route matches the listener's hostname");
-  if (!source.hasValidRule) return refused('UnsupportedValue', source.problems.join('; '));
-  for (const { plan, hostnames } of named) plan.attachments.set(routeKey(source), { rules: source.rules, hostnames });
-  return undefined;
+  const { rules, hasValidRule: isAccepted } = source;
+  for (const { plan, hostnames } of named) plan.attachments.set(routeKey(source), { rules, hostnames, isAccepted });
+  return isAccepted ? undefined : refused('UnsupportedValue', source.problems.join('; '));
 }
 
 function allows(

@@ -1,10 +1,11 @@
 /** Matches requests against the routes of one Gateway. */
 import { normalizeHost, normalizePath } from '../model/normal-url.ts';
+import { MATCH_STEPS_MAX } from '../model/path-pattern.ts';
 import type { Protection } from '../model/protection.ts';
 import type { RequestAttributes, Route } from '../model/route.ts';
 import { hostPatterns, specificity } from './hostnames.ts';
 import type { ListenerPlan } from './listeners.ts';
-import type { Match, Rule } from './route-rules.ts';
+import type { Match, Rule, Wanted } from './route-rules.ts';
 
 interface RankedRule extends Rule {
   /** Breaks ties in favor of the route that names the host more specifically. */
@@ -16,6 +17,12 @@ interface ListenerRules {
   /** By hostname, sorted by precedence so that the first match wins. */
   readonly rules: Map<string, RankedRule[]>;
 }
+
+const tooLong: Route = {
+  ingress: '',
+  backend: undefined,
+  refusal: { status: 414, message: 'the request is too long for the regular expressions of this host' },
+};
 
 /** The routes of the listeners that one Gateway serves on one port. */
 export class HttpRouteTable {
@@ -57,7 +64,7 @@ export class HttpRouteTable {
     const paths = patterns
       .flatMap((each) => listener?.rules.get(each) ?? [])
       .map(({ match, targets }) => {
-        if (match.kind === 'GRPCRoute' || targets.length > 1) return undefined;
+        if (match.kind === 'GRPCRoute' || typeof match.path !== 'string' || targets.length > 1) return undefined;
         return match.method === undefined && match.headers.length + match.queryParams.length === 0
           ? match.path
           : undefined;
@@ -72,8 +79,15 @@ export class HttpRouteTable {
     const path = normalizePath(request.path);
     let parameters: URLSearchParams | undefined;
     const parameter = (name: string): string | null => (parameters ??= new URLSearchParams(request.query)).get(name);
+    let steps = 0;
+    const has: Has = (wanted, value) => {
+      if (typeof wanted === 'string' || typeof value !== 'string') return wanted === value;
+      steps += value.length * wanted.programSize();
+      return steps <= MATCH_STEPS_MAX && wanted.matches(value);
+    };
     for (const pattern of patterns) {
-      const rule = listener?.rules.get(pattern)?.find(({ match }) => matches(match, request, path, parameter));
+      const rule = listener?.rules.get(pattern)?.find(({ match }) => matches(match, request, path, parameter, has));
+      if (steps > MATCH_STEPS_MAX) return tooLong;
       if (rule !== undefined) return this.#pick(rule);
     }
     return undefined;
@@ -110,23 +124,27 @@ function byPrecedence(a: RankedRule, b: RankedRule): number {
   return b.hostRank - a.hostRank;
 }
 
+type Has = (wanted: Wanted, value: string | null | undefined) => boolean;
+
 function matches(
   match: Match,
   request: RequestAttributes,
   path: string,
   parameter: (name: string) => string | null,
+  has: Has,
 ): boolean {
   if (match.kind === 'GRPCRoute') {
     if (headerOf(request, 'content-type')?.startsWith('application/grpc') !== true) return false;
     const [, service, method] = path.split('/');
-    if (match.service !== '' && match.service !== service) return false;
-    if (match.method !== '' && match.method !== method) return false;
+    if (match.service !== '' && !has(match.service, service)) return false;
+    if (match.method !== '' && !has(match.method, method)) return false;
   } else {
-    if (path !== match.path && (match.isExact || !path.startsWith(`${match.path}/`))) return false;
+    const isBelow = !match.isExact && typeof match.path === 'string' && path.startsWith(`${match.path}/`);
+    if (!isBelow && !has(match.path, path)) return false;
     if (match.method !== undefined && match.method !== request.method) return false;
-    if (match.queryParams.some(([name, value]) => parameter(name) !== value)) return false;
+    if (match.queryParams.some(([name, value]) => !has(value, parameter(name)))) return false;
   }
-  return match.headers.every(([name, value]) => headerOf(request, name) === value);
+  return match.headers.every(([name, value]) => has(value, headerOf(request, name)));
 }
 
 function headerOf({ host, headers }: RequestAttributes, name: string): string | undefined {

@@ -3,7 +3,7 @@ import { formatIp, isValidPortNum, parseIp, type Cidr, type Service, type Stored
 import { messageOf } from '@naru/component';
 import type { Protection } from '../model/protection.ts';
 import { no, yes, type Finding } from './finding.ts';
-import { GATEWAY_GROUP, type Gateway, type Listener, type RouteKind } from './objects.ts';
+import { GATEWAY_GROUP, type Gateway, type GatewayClass, type Listener, type RouteKind } from './objects.ts';
 import { findCertificate, type Referents } from './references.ts';
 import { admittedRangesOf, SERVICE_TYPE_ANNOTATION, serviceTypeOf } from './restriction.ts';
 import type { Attachment } from './route-rules.ts';
@@ -12,7 +12,7 @@ import type { Attachment } from './route-rules.ts';
 export interface Exposure {
   /** The listener ports that are served on the ports shared with Ingresses: 80 or 443, and the port that the proxy binds. */
   readonly ports: { readonly HTTP: readonly number[]; readonly HTTPS: readonly number[] };
-  /** The addresses of the shared ports, of all proxies. */
+  /** The addresses of the shared ports, of all proxies. No Gateway can have one of them for itself. */
   readonly sharedAddresses: readonly string[];
   /** Whether a Gateway can get an address of its own. */
   readonly hasOwnAddresses: boolean;
@@ -58,16 +58,17 @@ export interface PlannedGateway {
 }
 
 /** Never throws: a malformed Gateway gets a problem and no listeners. */
-export function planGateway(gateway: Stored<Gateway>, input: ListenerInput): PlannedGateway {
+export function planGateway(gateway: Stored<Gateway>, ofClass: GatewayClass, input: ListenerInput): PlannedGateway {
   try {
-    const problem = gatewayProblem(gateway);
+    const problem = classProblem(ofClass) ?? gatewayProblem(gateway);
     const requestedAddresses = (gateway.spec.addresses ?? [])
       .flatMap(({ value = '' }) => parseIp(value) ?? [])
       .map((ip) => formatIp(ip));
     const hasOwnAddress =
       input.hasOwnAddresses && !requestedAddresses.some((each) => input.sharedAddresses.includes(each));
     const admitted = admittedRangesOf(gateway, input.serviceOf(gateway));
-    const context = { ...input, gateway, isValid: problem === undefined, hasOwnAddress, admitted };
+    const isRestricted = admitted !== undefined || (gateway.spec.addresses ?? []).length > 0;
+    const context = { ...input, gateway, isValid: problem === undefined, hasOwnAddress, admitted, isRestricted };
     const listeners = gateway.spec.listeners.map((listener) => planListener(listener, context));
     return { gateway, problem, requestedAddresses, listeners };
   } catch (error) {
@@ -76,12 +77,19 @@ export function planGateway(gateway: Stored<Gateway>, input: ListenerInput): Pla
   }
 }
 
+/** The Accepted=False condition of a class, and of its Gateways. */
+export const classProblem = ({ spec }: GatewayClass): Finding | undefined =>
+  spec.parametersRef === undefined
+    ? undefined
+    : no('Accepted', 'InvalidParameters', "the GatewayClass's spec.parametersRef is not supported");
+
 function gatewayProblem(gateway: Gateway): Finding | undefined {
   const { spec } = gateway;
   if (!['ClusterIP', 'LoadBalancer'].includes(serviceTypeOf(gateway)))
     return no('Accepted', 'Invalid', `the annotation ${SERVICE_TYPE_ANNOTATION} must be ClusterIP or LoadBalancer`);
   if (spec.infrastructure?.parametersRef !== undefined)
     return no('Accepted', 'InvalidParameters', 'spec.infrastructure.parametersRef is not supported');
+  if (spec.tls?.backend !== undefined) return no('Accepted', 'Invalid', 'spec.tls.backend is not supported');
   for (const { type = 'IPAddress', value = '' } of spec.addresses ?? []) {
     if (type !== 'IPAddress')
       return no('Accepted', 'UnsupportedAddress', `address type ${type} is not supported; use IPAddress`);
@@ -97,14 +105,16 @@ interface Context extends ListenerInput {
   readonly hasOwnAddress: boolean;
   /** See `admittedRangesOf`. */
   readonly admitted: readonly Cidr[] | undefined;
+  /** Whether the Gateway must stay off the shared ports. */
+  readonly isRestricted: boolean;
 }
 
 const isHttp = (protocol: string): protocol is 'HTTP' | 'HTTPS' => protocol === 'HTTP' || protocol === 'HTTPS';
 
 function planListener(listener: Listener, context: Context): ListenerPlan {
-  const { gateway, ports, isValid, hasOwnAddress, admitted, clusterRanges } = context;
+  const { gateway, ports, isValid, hasOwnAddress, admitted, isRestricted, clusterRanges } = context;
   const { protocol, port } = listener;
-  const isShared = admitted === undefined && isHttp(protocol) && ports[protocol].includes(port);
+  const isShared = !isRestricted && isHttp(protocol) && ports[protocol].includes(port);
   // A Service on one of the proxy's own ports could keep the proxy from binding it, because kube-proxy may listen on the same host.
   const isReserved = port !== 80 && port !== 443 && [...ports.HTTP, ...ports.HTTPS].includes(port);
   const canDedicate = hasOwnAddress && !isReserved && isValidPortNum(port).length === 0;
@@ -143,13 +153,14 @@ function settingsProblem({ protocol, tls, hostname = '' }: Listener, { spec }: G
   // Reject the listener, because ignoring client certificate validation would admit unauthenticated clients.
   if (tls?.frontendValidation !== undefined || spec.tls !== undefined)
     return unsupported('client certificate validation (tls.frontendValidation, spec.tls) is not supported');
+  if (Object.keys(tls?.options ?? {}).length > 0) return unsupported('tls.options is not supported');
   return undefined;
 }
 
-function portProblem({ protocol, port }: Listener, { ports, hasOwnAddress, admitted }: Context): Finding {
-  if (admitted !== undefined) {
+function portProblem({ protocol, port }: Listener, { ports, hasOwnAddress, isRestricted }: Context): Finding {
+  if (isRestricted) {
     const cause = hasOwnAddress ? `port ${port} is invalid or reserved` : 'it has no address of its own';
-    const message = `a Gateway that is internal or has source ranges is not served on the ingress's ports, and ${cause}`;
+    const message = `a Gateway that is internal or has source ranges or spec.addresses is not served on the ingress's ports, and ${cause}`;
     return no('Accepted', 'PortUnavailable', message);
   }
   const shared = ports[protocol === 'HTTP' ? 'HTTP' : 'HTTPS'].join(' or ');

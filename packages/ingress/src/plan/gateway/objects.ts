@@ -6,6 +6,7 @@ import {
   type ConditionLike,
   type KubeObject,
   type LabelSelector,
+  type Resource,
 } from '@naru/api';
 import type { HeaderFilter, Redirect, UrlRewrite } from '../model/route.ts';
 
@@ -36,6 +37,7 @@ export interface Listener {
     readonly mode?: string;
     readonly certificateRefs?: readonly ObjectReference[];
     readonly frontendValidation?: object;
+    readonly options?: object;
   };
   readonly allowedRoutes?: {
     readonly namespaces?: { readonly from?: string; readonly selector?: LabelSelector };
@@ -60,7 +62,7 @@ export interface Gateway extends KubeObject {
       readonly annotations?: Readonly<Record<string, string>>;
       readonly parametersRef?: object;
     };
-    tls?: object;
+    tls?: { readonly backend?: object };
   };
   status?: {
     addresses?: readonly { readonly type: string; readonly value: string }[];
@@ -141,6 +143,31 @@ export interface ReferenceGrant extends KubeObject {
   };
 }
 
+interface PolicyAncestorStatus {
+  readonly ancestorRef: ParentReference;
+  readonly controllerName: string;
+  readonly conditions: readonly ConditionLike[];
+}
+
+/** Demands verified TLS for the connections from Gateways to a Service. */
+export interface BackendTLSPolicy extends KubeObject {
+  spec: {
+    targetRefs: readonly (ObjectReference & { readonly sectionName?: string })[];
+    validation: {
+      readonly hostname: string;
+      readonly caCertificateRefs?: readonly ObjectReference[];
+      readonly wellKnownCACertificates?: string;
+      readonly subjectAltNames?: readonly {
+        readonly type: string;
+        readonly hostname?: string;
+        readonly uri?: string;
+      }[];
+    };
+    options?: object;
+  };
+  status?: { ancestors: readonly PolicyAncestorStatus[] };
+}
+
 const common = { group: GATEWAY_GROUP, subresources: [statusSubresource] };
 
 export const gatewayClasses = defineResource<GatewayClass>({
@@ -175,6 +202,18 @@ export const routeResources = { HTTPRoute: httpRoutes, GRPCRoute: grpcRoutes } a
   RouteKind,
   unknown
 >;
+export const backendTlsPolicies = defineResource<BackendTLSPolicy>({
+  ...common,
+  resource: 'backendtlspolicies',
+  kind: 'BackendTLSPolicy',
+  model: 'BackendTLSPolicy',
+  namespaced: true,
+});
+/** The preferred version first. Gateway API 1.1 to 1.3 has the same fields in v1alpha3. */
+export const backendTlsPolicyVersions: readonly Resource<BackendTLSPolicy>[] = [
+  backendTlsPolicies,
+  { ...backendTlsPolicies, version: 'v1alpha3' },
+];
 export const referenceGrants = defineResource<ReferenceGrant>({
   group: GATEWAY_GROUP,
   version: 'v1beta1',

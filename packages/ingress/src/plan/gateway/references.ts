@@ -17,8 +17,8 @@ export interface Referents {
   readonly servicePort: (
     namespace: string,
     service: string,
-    port: number,
-  ) => { readonly appProtocol?: string } | undefined;
+    numberOrName: number | string,
+  ) => { readonly name?: string; readonly appProtocol?: string } | undefined;
 }
 
 export interface Referrer {
@@ -51,7 +51,7 @@ export function backendProblem(from: Referrer, backend: BackendRef, referents: R
     return no('ResolvedRefs', 'InvalidKind', `backend kind ${kind} is not supported; use a core Service`);
   const refusal = grantProblem(from, { kind, namespace, name }, referents);
   if (refusal !== undefined) return refusal;
-  if (port === undefined || referents.servicePort(namespace, name, port) === undefined)
+  if (typeof port !== 'number' || referents.servicePort(namespace, name, port) === undefined)
     return no('ResolvedRefs', 'BackendNotFound', `Service ${namespace}/${name} does not exist or has no port ${port}`);
   return undefined;
 }

@@ -1,14 +1,22 @@
 /** Compiles the rules of an HTTPRoute or GRPCRoute into checked matches and the routes that they lead to. */
 import { keyOf, namespaceOf, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
+import { RE2JS } from 're2js';
 import { normalizePath } from '../model/normal-url.ts';
-import { proxyChoiceOf, type Route } from '../model/route.ts';
+import { compilePattern, literalPrefix } from '../model/path-pattern.ts';
+import { proxyChoiceOf, type Route, type Transport } from '../model/route.ts';
+import { quote } from '../model/warning.ts';
+import type { BackendTlsPolicies, PlannedPolicy } from './backend-tls-policy.ts';
 import { yes, type Finding } from './finding.ts';
 import type { BackendRef, GRPCRouteMatch, GatewayRoute, HTTPRouteMatch, RouteKind, RouteRule } from './objects.ts';
 import { backendProblem, type Referents } from './references.ts';
 import { check, compileFilters, compileTimeouts, headerValue } from './rule-values.ts';
 
-type Pairs = readonly (readonly [name: string, value: string])[];
+/** A text, or an expression that must match the whole value. */
+export type Wanted = string | RE2JS;
+type Pairs = readonly (readonly [name: string, value: Wanted])[];
+/** Compiles a regular expression. An invalid one makes its rule invalid, and matches all that it could have meant. */
+type PatternOf = (expression: string) => RE2JS;
 
 export type Match = {
   /** Names are lowercase. */
@@ -20,15 +28,15 @@ export type Match = {
       readonly kind: 'HTTPRoute';
       readonly isExact: boolean;
       /** Normalized. A prefix has no trailing slash. */
-      readonly path: string;
+      readonly path: Wanted;
       readonly method: string | undefined;
       readonly queryParams: Pairs;
     }
   | {
       readonly kind: 'GRPCRoute';
       /** '' matches any service or method. */
-      readonly service: string;
-      readonly method: string;
+      readonly service: Wanted;
+      readonly method: Wanted;
     }
 );
 
@@ -43,6 +51,8 @@ export interface Attachment {
   readonly rules: readonly Rule[];
   /** Each of the route's hostnames that the listener admits, and its intersection with the listener's. */
   readonly hostnames: readonly { readonly own: string; readonly common: string }[];
+  /** False if no rule is valid. The rules then only fail their requests. */
+  readonly isAccepted: boolean;
 }
 
 export interface KindedRoute {
@@ -56,7 +66,11 @@ export interface CompiledRoute {
   readonly problems: readonly string[];
   readonly hasValidRule: boolean;
   readonly resolvedRefs: Finding;
+  /** The BackendTLSPolicies that target its backends. */
+  readonly policies: ReadonlySet<PlannedPolicy>;
 }
+
+const invalidPolicy = { status: 503, message: "the backend's BackendTLSPolicy is invalid; see its status" };
 
 export const routeKey = ({ kind, route }: KindedRoute): string => `${kind} ${keyOf(route)}`;
 
@@ -64,12 +78,18 @@ export const routeKey = ({ kind, route }: KindedRoute): string => `${kind} ${key
  * An invalid rule keeps its valid matches and fails their requests. Its filter may have been meant to protect a path, so those
  * requests must not fall through to a broader rule.
  */
-export function compileRoute(source: KindedRoute, referents: Referents): CompiledRoute {
+export function compileRoute(
+  source: KindedRoute,
+  referents: Referents,
+  tlsPolicies: BackendTlsPolicies,
+): CompiledRoute {
   const { kind, route } = source;
   const namespace = namespaceOf(route);
   const unserved: Route = { ingress: routeKey(source), ...proxyChoiceOf(route), backend: undefined };
   const rules: Rule[] = [];
   const problems: string[] = [];
+  const policies = new Set<PlannedPolicy>();
+  const sizes = { total: 0 };
   let unresolved: Finding | undefined;
 
   const targetsOf = (rule: RouteRule, prefix: string): Rule['targets'] => {
@@ -84,9 +104,14 @@ export function compileRoute(source: KindedRoute, referents: Referents): Compile
       const backend = problem === undefined ? { namespace: ref.namespace ?? namespace, service, port } : undefined;
       const all = own.length === 0 ? base.filters : compileFilters([...filters, ...own], prefix);
       const target = { ...base, backend, filters: all };
-      if (kind === 'HTTPRoute' || backend === undefined) return { route: target, weight };
-      const isEncrypted = referents.servicePort(backend.namespace, service, port)?.appProtocol === 'https';
-      return { route: { ...target, transport: { protocol: isEncrypted ? 'h2' : 'h2c' } }, weight };
+      if (backend === undefined) return { route: target, weight };
+      const { name: portName, appProtocol } = referents.servicePort(backend.namespace, service, port) ?? {};
+      const { policies: targeting, tls } = tlsPolicies.find(backend, portName);
+      for (const each of targeting) policies.add(each);
+      if (tls === 'invalid') return { route: { ...target, backend: undefined, refusal: invalidPolicy }, weight };
+      const ofKind: Transport | undefined =
+        kind === 'HTTPRoute' ? transport : { protocol: appProtocol === 'https' ? 'h2' : 'h2c' };
+      return { route: { ...target, transport: tls === undefined ? ofKind : { ...ofKind, tls } }, weight };
     };
     const targets = backendRefs.map(targetOf).filter(({ weight }) => weight > 0);
     for (const field of ['retry', 'sessionPersistence'] as const)
@@ -105,11 +130,21 @@ export function compileRoute(source: KindedRoute, referents: Referents): Compile
         return undefined;
       }
     };
+    const patternOf: PatternOf = (expression) => {
+      const pattern = compilePattern(expression, 0, sizes);
+      if (typeof pattern !== 'string') return pattern;
+      problem ??= `${quote(expression)} is not a valid RE2 expression: ${pattern}`;
+      const start = expression.includes('|') ? '' : literalPrefix(expression).slice(0, 256);
+      return RE2JS.compile(`${RE2JS.quote(start)}.*`, RE2JS.DOTALL);
+    };
     const compiled = (attempt(() => (rule.matches?.length ? [...rule.matches] : [{}])) ?? []).flatMap((each) => {
       const match = attempt(() =>
-        kind === 'HTTPRoute' ? httpMatch(each as HTTPRouteMatch) : grpcMatch(each as GRPCRouteMatch),
+        kind === 'HTTPRoute'
+          ? httpMatch(each as HTTPRouteMatch, patternOf)
+          : grpcMatch(each as GRPCRouteMatch, patternOf),
       );
-      const prefix = match?.kind === 'HTTPRoute' && !match.isExact ? match.path || '/' : '';
+      const prefix =
+        match?.kind === 'HTTPRoute' && !match.isExact && typeof match.path === 'string' ? match.path || '/' : '';
       const targets = attempt(() => targetsOf(rule, prefix)) ?? [];
       return match === undefined ? [] : [{ match, targets }];
     });
@@ -118,22 +153,28 @@ export function compileRoute(source: KindedRoute, referents: Referents): Compile
       rules.push({ match, targets: problem === undefined ? targets : [{ route: unserved, weight: 1 }] });
   }
   const hasValidRule = problems.length === 0 || problems.length < written.length;
-  return { rules, problems, hasValidRule, resolvedRefs: unresolved ?? yes('ResolvedRefs') };
+  return { rules, problems, hasValidRule, policies, resolvedRefs: unresolved ?? yes('ResolvedRefs') };
 }
 
-/** Precedence: exact path, longest prefix, method match, most headers, most query parameters. */
-function httpMatch({ path: wanted = {}, method, ...match }: HTTPRouteMatch): Match {
+/** Whether a match of this type is a regular expression. */
+function isPattern(type: string, literalTypes: readonly string[]): boolean {
+  check(type === 'RegularExpression' || literalTypes.includes(type), `matches of type ${type} are not supported`);
+  return type === 'RegularExpression';
+}
+
+/** Precedence: exact path, longest prefix or expression, method match, most headers, most query parameters. */
+function httpMatch({ path: wanted = {}, method, ...match }: HTTPRouteMatch, patternOf: PatternOf): Match {
   const { type = 'PathPrefix', value = '/' } = wanted;
   const isExact = type === 'Exact';
-  check(isExact || type === 'PathPrefix', `path matches of type ${type} are not supported`);
-  check(value.startsWith('/'), `the path ${JSON.stringify(value)} must start with /`);
-  const path = normalizePath(value);
-  const headers = headerPairs(match.headers);
-  const queryParams = pairsOf(match.queryParams, (each) => [each.name, each.value]);
+  const pattern = isPattern(type, ['Exact', 'PathPrefix']) ? patternOf(value) : undefined;
+  check(pattern !== undefined || value.startsWith('/'), `the path ${JSON.stringify(value)} must start with /`);
+  const path = pattern === undefined ? normalizePath(value) : value;
+  const headers = headerPairs(match.headers, patternOf);
+  const queryParams = pairsOf(match.queryParams, (each) => [each.name, each.value], patternOf);
   return {
     kind: 'HTTPRoute',
     isExact,
-    path: isExact ? path : path.replace(/\/$/u, ''),
+    path: pattern ?? (isExact ? path : path.replace(/\/$/u, '')),
     method,
     headers,
     queryParams,
@@ -142,15 +183,17 @@ function httpMatch({ path: wanted = {}, method, ...match }: HTTPRouteMatch): Mat
 }
 
 /** Precedence: before the HTTPRoutes of the same hostname, then longest service, longest method, most headers. */
-function grpcMatch(match: GRPCRouteMatch): Match {
+function grpcMatch(match: GRPCRouteMatch, patternOf: PatternOf): Match {
   const { type = 'Exact', service: written = '', method = '' } = match.method ?? {};
-  check(type === 'Exact', `method matches of type ${type} are not supported`);
-  const service = written.replace(/^\./u, '');
-  const headers = headerPairs(match.headers);
+  const hasPatterns = isPattern(type, ['Exact']);
+  const wanted = (text: string): Wanted => (hasPatterns && text !== '' ? patternOf(text) : text);
+  const service = hasPatterns ? written : written.replace(/^\./u, '');
+  const headers = headerPairs(match.headers, patternOf);
+  check(typeof method === 'string', 'the method must be a string');
   return {
     kind: 'GRPCRoute',
-    service,
-    method,
+    service: wanted(service),
+    method: wanted(method),
     headers,
     precedence: [1, service.length, method.length, headers.length],
   };
@@ -158,18 +201,21 @@ function grpcMatch(match: GRPCRouteMatch): Match {
 
 type ValueMatches = NonNullable<HTTPRouteMatch['headers']>;
 
-function headerPairs(headers: ValueMatches | undefined): Pairs {
-  return pairsOf(headers, ({ name, value }) => [name.toLowerCase(), headerValue(name, value)]);
+function headerPairs(headers: ValueMatches | undefined, patternOf: PatternOf): Pairs {
+  return pairsOf(headers, ({ name, value }) => [name.toLowerCase(), headerValue(name, value)], patternOf);
 }
 
 /** Of several entries with one name, only the first counts. */
-function pairsOf(matches: ValueMatches | undefined, pairOf: (match: ValueMatches[number]) => Pairs[number]): Pairs {
-  const pairs = new Map<string, string>();
+function pairsOf(
+  matches: ValueMatches | undefined,
+  pairOf: (match: ValueMatches[number]) => readonly [name: string, value: string],
+  patternOf: PatternOf,
+): Pairs {
+  const pairs = new Map<string, Wanted>();
   for (const match of matches ?? []) {
-    check((match.type ?? 'Exact') === 'Exact', `header and query matches of type ${match.type} are not supported`);
     const [name, value] = pairOf(match);
     check(typeof name === 'string' && typeof value === 'string', 'a header or query match needs a name and a value');
-    if (!pairs.has(name)) pairs.set(name, value);
+    if (!pairs.has(name)) pairs.set(name, isPattern(match.type ?? 'Exact', ['Exact']) ? patternOf(value) : value);
   }
   return [...pairs];
 }

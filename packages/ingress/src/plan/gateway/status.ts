@@ -1,13 +1,21 @@
-/** Computes the status of GatewayClasses, Gateways and routes. Entries that other controllers wrote are kept, in their order. */
-import { equalJson, removeCondition, setCondition, type ConditionLike, type KubeObject } from '@naru/api';
+/** Computes the status of GatewayClasses, Gateways, routes and policies. Entries that other controllers wrote are kept, in their order. */
+import { equalJson, removeCondition, setCondition, splitKey, type ConditionLike, type KubeObject } from '@naru/api';
 import type { ParentPlan } from './attachment.ts';
 import { no, yes, type Finding } from './finding.ts';
-import type { PlannedGateway } from './listeners.ts';
-import { GATEWAY_GROUP, gatewayController, type Gateway, type GatewayClass, type GatewayRoute } from './objects.ts';
+import { classProblem, type PlannedGateway } from './listeners.ts';
+import {
+  GATEWAY_GROUP,
+  gatewayController,
+  type BackendTLSPolicy,
+  type Gateway,
+  type GatewayClass,
+  type GatewayRoute,
+} from './objects.ts';
 
 /** The CRDs' limits; exceeding one would make the API server refuse the whole status. */
 const MESSAGE_LENGTH_MAX = 32_768;
 const ADDRESSES_MAX = 16;
+const ANCESTORS_MAX = 16;
 
 /** The state of a Gateway's own address. */
 export interface OwnAddress {
@@ -20,33 +28,28 @@ export interface OwnAddress {
 export interface GatewayAddresses {
   /** Undefined if the Gateway needs no address of its own. */
   readonly own: OwnAddress | undefined;
-  /** The addresses of the shared ports, of all proxies. */
-  readonly shared: readonly string[];
-  /** Those of them that are published unless the Gateway requests others: one for each proxy. */
+  /** One address of the shared ports for each proxy. */
   readonly published: readonly string[];
 }
 
 export function classStatus(object: GatewayClass, now: string): GatewayClass['status'] {
-  const message =
-    object.spec.parametersRef === undefined ? '' : 'spec.parametersRef is not supported and has no effect';
-  const findings = [yes('Accepted', 'Accepted', message)];
+  const findings = [classProblem(object) ?? yes('Accepted')];
   return { ...object.status, conditions: withFindings(object, object.status?.conditions, findings, now) };
 }
 
 export function gatewayStatus(
   gateway: Gateway,
   planned: PlannedGateway,
-  { own, shared, published }: GatewayAddresses,
+  { own, published }: GatewayAddresses,
   now: string,
 ): Gateway['status'] {
   const { status = {} } = gateway;
-  const { listeners, requestedAddresses } = planned;
-  const requested = requestedAddresses.filter((each) => shared.includes(each));
+  const { listeners } = planned;
   const hasSharedOnly = listeners.some(({ isServed, isDedicated }) => isServed && !isDedicated);
-  const addresses = [
-    ...(own?.address === undefined ? [] : [own.address]),
-    ...(hasSharedOnly ? (requested.length > 0 ? requested : published) : []),
-  ].slice(0, ADDRESSES_MAX);
+  const addresses = [...(own?.address === undefined ? [] : [own.address]), ...(hasSharedOnly ? published : [])].slice(
+    0,
+    ADDRESSES_MAX,
+  );
   return {
     ...status,
     addresses: addresses.map((value) => ({ type: 'IPAddress', value })),
@@ -54,7 +57,7 @@ export function gatewayStatus(
     listeners: listeners.map(({ listener: { name }, findings, supportedKinds, attachments }) => ({
       name,
       supportedKinds: supportedKinds.map((kind) => ({ group: GATEWAY_GROUP, kind })),
-      attachedRoutes: attachments.size,
+      attachedRoutes: [...attachments.values()].filter(({ isAccepted }) => isAccepted).length,
       conditions: withFindings(gateway, status.listeners?.find((old) => old.name === name)?.conditions, findings, now),
     })),
   };
@@ -74,7 +77,7 @@ function gatewayFindings(
     : yes('Accepted', 'ListenersNotValid', 'some listeners are invalid; see status.listeners');
   const missing = requestedAddresses.find((each) => !addresses.includes(each));
   if (missing !== undefined) {
-    const cause = own === undefined ? 'it is not an address of this proxy' : own.message;
+    const cause = own?.message ?? 'the Gateway has no Service';
     return [accepted, no('Programmed', 'AddressNotUsable', `${missing} is not assigned: ${cause}`)];
   }
   if (own !== undefined && own.address === undefined)
@@ -101,6 +104,32 @@ export function routeStatus(route: GatewayRoute, plans: readonly ParentPlan[], n
     return plan === undefined ? [] : [entryOf(plan, entry.conditions)];
   });
   return { ...route.status, parents: [...parents, ...[...unwritten].map((plan) => entryOf(plan))] };
+}
+
+/** @param gateways the keys of this controller's Gateways that the policy affects */
+export function policyStatus(
+  policy: BackendTLSPolicy,
+  gateways: Iterable<string>,
+  findings: readonly Finding[],
+  now: string,
+): BackendTLSPolicy['status'] {
+  const before = policy.status?.ancestors ?? [];
+  const unwritten = new Set(gateways);
+  if (before.length === 0 && unwritten.size === 0) return policy.status;
+  const entryOf = (key: string, old?: readonly ConditionLike[]): (typeof before)[number] => ({
+    ancestorRef: { group: GATEWAY_GROUP, kind: 'Gateway', ...splitKey(key) },
+    controllerName: gatewayController,
+    conditions: withFindings(policy, old, findings, now),
+  });
+  const kept = before.flatMap((entry) => {
+    if (entry.controllerName !== gatewayController) return [entry];
+    const key = `${entry.ancestorRef.namespace}/${entry.ancestorRef.name}`;
+    return unwritten.delete(key) ? [entryOf(key, entry.conditions)] : [];
+  });
+  return {
+    ...policy.status,
+    ancestors: [...kept, ...[...unwritten].map((key) => entryOf(key))].slice(0, ANCESTORS_MAX),
+  };
 }
 
 function withFindings(

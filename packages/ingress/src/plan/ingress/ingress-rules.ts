@@ -3,13 +3,18 @@ import { keyOf, namespaceOf, type Ingress, type Stored } from '@naru/api';
 import { normalizePath } from '../model/normal-url.ts';
 import { literalPrefix, PathPattern, type ProgramSizes } from '../model/path-pattern.ts';
 import type { Protection } from '../model/protection.ts';
-import { proxyChoiceProblem, type Backend } from '../model/route.ts';
+import { proxyChoiceProblem, type Backend, type Redirect } from '../model/route.ts';
 import { quote, type Warning } from '../model/warning.ts';
 import { settingsOf, type IngressSettings } from './annotations/nginx-annotations.ts';
 
 export type PathMatch =
   /** `path` is normalized; a prefix has no trailing slash. */
-  | { readonly type: 'Exact' | 'Prefix'; readonly path: string }
+  | {
+      readonly type: 'Exact' | 'Prefix';
+      readonly path: string;
+      /** Whether a prefix may also end within a segment, as an nginx location does. */
+      readonly isStringPrefix?: boolean;
+    }
   | { readonly type: 'Regex'; readonly path: string; readonly pattern: PathPattern }
   | { readonly type: 'Default' };
 
@@ -22,6 +27,9 @@ export interface IngressRule {
   /** Undefined if the backend is not a Service. */
   readonly backend: Backend | undefined;
   readonly protection: Protection | undefined;
+  /** How ingress-nginx reads the path, if that covers more requests than the path's type does in Kubernetes. */
+  readonly nginxMatch?: PathMatch | undefined;
+  readonly redirect?: Redirect | undefined;
 }
 
 export interface IngressRules {
@@ -31,6 +39,10 @@ export interface IngressRules {
   readonly settings: IngressSettings;
   /** The hosts of `spec.rules`, including those without paths. */
   readonly hosts: readonly string[];
+  /** The hosts on which this Ingress turns the paths of all Ingresses into regular expressions. */
+  readonly regexHosts: readonly string[];
+  /** The argument of `rulesOf`. */
+  readonly inheritedRegexHosts: readonly string[];
   readonly rules: readonly IngressRule[];
   /** The TLS hosts, each with its Secret as NAMESPACE/NAME, if it has one. */
   readonly tls: readonly { readonly host: string; readonly secret: string | undefined }[];
@@ -40,15 +52,21 @@ export interface IngressRules {
 type Spec = NonNullable<Ingress['spec']>;
 type IngressBackend = NonNullable<Spec['defaultBackend']>;
 
-const unavailable: Protection = { isUnavailable: true };
+export const unavailable: Protection = { isUnavailable: true };
+
+/** ACME servers fetch HTTP-01 challenges without credentials. As in ingress-nginx, the path of the rule decides, not that of a request. */
+const ACME_PATH = '/.well-known/acme-challenge';
 
 const failure = (consequence: string, error: unknown): Warning => ({
   reason: 'InvalidIngress',
   message: `${consequence}: ${String(error)}`,
 });
 
-/** Never throws. */
-export function rulesOf(object: Stored<Ingress>): IngressRules {
+/**
+ * Never throws.
+ * @param inheritedRegexHosts those of its hosts that are among the `regexHosts` of other Ingresses
+ */
+export function rulesOf(object: Stored<Ingress>, inheritedRegexHosts: readonly string[] = []): IngressRules {
   let settings: IngressSettings;
   try {
     settings = settingsOf(object);
@@ -56,46 +74,72 @@ export function rulesOf(object: Stored<Ingress>): IngressRules {
     const warning = failure('Requests get 503 because the annotations cannot be read', error);
     settings = { forwarding: {}, protection: unavailable, warnings: [warning] };
   }
-  const base = { object, key: keyOf(object), settings };
+  const base = { object, key: keyOf(object), settings, inheritedRegexHosts };
   try {
-    return { ...base, ...parseSpec(object, settings) };
+    return { ...base, ...parseSpec(base) };
   } catch (error) {
     const warning = failure('The Ingress is not served because its spec cannot be read', error);
-    return { ...base, hosts: [], rules: [], tls: [], warnings: [warning] };
+    return { ...base, hosts: [], regexHosts: [], rules: [], tls: [], warnings: [warning] };
   }
 }
 
-function parseSpec(
-  object: Stored<Ingress>,
-  settings: IngressSettings,
-): Pick<IngressRules, 'hosts' | 'rules' | 'tls' | 'warnings'> {
+type Base = Pick<IngressRules, 'object' | 'key' | 'settings' | 'inheritedRegexHosts'>;
+
+function parseSpec({ object, settings, inheritedRegexHosts }: Base): Omit<IngressRules, keyof Base> {
   const { spec } = object;
   const namespace = namespaceOf(object);
   const warnings = [...settings.warnings];
   const ofProxy = proxyChoiceProblem(object);
   if (ofProxy !== undefined) warnings.push({ reason: 'InvalidAnnotation', message: ofProxy });
-  const targetOf = (field: string, given: IngressBackend | undefined): Pick<IngressRule, 'backend' | 'protection'> => {
+  const { protection, redirects } = settings;
+  const targetOf = (
+    field: string,
+    given: IngressBackend | undefined,
+  ): Pick<IngressRule, 'backend' | 'protection' | 'redirect'> => {
+    if (redirects?.all !== undefined) return { backend: undefined, protection, redirect: redirects.all };
     const { service } = given ?? {};
     const port = service?.port?.name || service?.port?.number;
     if (service !== undefined && port !== undefined)
-      return { backend: { namespace, service: service.name, port }, protection: settings.protection };
+      return { backend: { namespace, service: service.name, port }, protection };
     const message = `Requests for ${field} get 503 because it is not a Service port; resource backends are not supported`;
     warnings.push({ reason: 'UnsupportedBackend', message });
-    return { backend: undefined, protection: settings.protection };
+    return { backend: undefined, protection: unavailable };
   };
+  const hosts = [...new Set((spec?.rules ?? []).map(({ host = '' }) => host))];
+  const regexHosts = (spec?.rules ?? [])
+    .filter(({ http }) => http?.paths?.some(({ path }) => isExpression(path || '/', settings)))
+    .map(({ host = '' }) => host);
+  const withExpressions = new Set([...regexHosts, ...inheritedRegexHosts]);
   const rules: IngressRule[] = [];
-  const sizes = { total: 0 };
+  if (redirects?.root !== undefined && settings.canary === undefined)
+    for (const host of hosts)
+      rules.push({
+        host,
+        path: '/',
+        match: { type: 'Exact', path: '/' },
+        backend: undefined,
+        protection,
+        redirect: redirects.root,
+      });
+  const [sizes, nginxSizes] = [{ total: 0 }, { total: 0 }];
   for (const [i, { host = '', http }] of (spec?.rules ?? []).entries())
     for (const [j, { path: given, pathType, backend }] of (http?.paths ?? []).entries()) {
       const path = given || '/';
-      const rule = { host, path, ...targetOf(`spec.rules[${i}].http.paths[${j}].backend`, backend) };
-      const match = matchOf({ path, pathType }, settings, sizes);
+      const target = targetOf(`spec.rules[${i}].http.paths[${j}].backend`, backend);
+      const isChallenge = normalizePath(path).startsWith(ACME_PATH);
+      const rule = { host, path, ...target, ...(isChallenge && { protection: withoutLogin(target.protection) }) };
+      const isBesideExpression = withExpressions.has(host);
+      // Kubernetes defines the other types, so they do not change with another Ingress's annotations.
+      const isRegex = isExpression(path, settings) || (isBesideExpression && pathType === 'ImplementationSpecific');
+      const match = isRegex ? regexMatch({ path, pathType }, sizes) : literalMatch({ path, pathType });
       if (typeof match !== 'string') {
-        rules.push({ ...rule, match });
+        const differs = isBesideExpression && (!isRegex || pathType === 'Exact');
+        const nginxMatch = differs ? regexMatch({ path, pathType: '' }, nginxSizes) : undefined;
+        rules.push({ ...rule, match, nginxMatch: typeof nginxMatch === 'string' ? undefined : nginxMatch });
         continue;
       }
       // Skipping a protected path would hand its requests to a rule without protection.
-      const prefix = settings.protection === undefined ? undefined : literalPrefix(path);
+      const prefix = (protection ?? redirects?.all) === undefined ? undefined : literalPrefix(path);
       const guard =
         prefix === undefined ? undefined : PathPattern.compile({ path: prefix.slice(0, 256), pathType: '' });
       if (typeof guard === 'object')
@@ -105,7 +149,6 @@ function parseSpec(
       const message = `The path ${quote(path)} ${consequence}, because it is not a valid RE2 expression: ${match}`;
       warnings.push({ reason: 'InvalidPath', message });
     }
-  const hosts = [...new Set((spec?.rules ?? []).map(({ host = '' }) => host))];
   if (spec?.defaultBackend !== undefined) {
     const target = targetOf('spec.defaultBackend', spec.defaultBackend);
     for (const host of hosts.length > 0 ? hosts : [undefined])
@@ -119,20 +162,29 @@ function parseSpec(
     const named = entry === general ? (hosts.length > 0 ? hosts : ['']) : (entry.hosts ?? []);
     return named.map((host) => ({ host, secret: secretName === '' ? undefined : `${namespace}/${secretName}` }));
   });
-  return { hosts, rules, tls, warnings };
+  return { hosts, regexHosts: settings.canary === undefined ? regexHosts : [], rules, tls, warnings };
+}
+
+const withoutLogin = (protection: Protection | undefined): Protection | undefined =>
+  protection && { ...protection, basicAuth: undefined, externalAuth: undefined };
+
+const isExpression = (path: string, { forwarding: { isRegex, rewriteTarget } }: IngressSettings): boolean =>
+  isRegex === true || (rewriteTarget !== undefined && rewriteTarget !== path);
+
+interface PathRule {
+  readonly path: string;
+  readonly pathType: string;
 }
 
 /** Returns the reason if the path is not a valid regular expression. */
-function matchOf(
-  rule: { readonly path: string; readonly pathType: string },
-  { forwarding: { isRegex, rewriteTarget } }: IngressSettings,
-  sizes: ProgramSizes,
-): PathMatch | string {
-  const { path, pathType } = rule;
-  if (isRegex === true || (rewriteTarget !== undefined && rewriteTarget !== path)) {
-    const pattern = PathPattern.compile(rule, sizes);
-    return typeof pattern === 'string' ? pattern : { type: 'Regex', path, pattern };
-  }
+function regexMatch(rule: PathRule, sizes: ProgramSizes): PathMatch | string {
+  const pattern = PathPattern.compile(rule, sizes);
+  return typeof pattern === 'string' ? pattern : { type: 'Regex', path: rule.path, pattern };
+}
+
+function literalMatch({ path, pathType }: PathRule): PathMatch {
   const normal = normalizePath(path);
-  return pathType === 'Exact' ? { type: 'Exact', path: normal } : { type: 'Prefix', path: normal.replace(/\/$/u, '') };
+  if (pathType === 'Exact') return { type: 'Exact', path: normal };
+  if (normal.endsWith('/')) return { type: 'Prefix', path: normal.slice(0, -1) };
+  return { type: 'Prefix', path: normal, isStringPrefix: pathType === 'ImplementationSpecific' };
 }

@@ -1,5 +1,5 @@
 /** The table that merges the rules of all Ingresses. */
-import type { Ingress, Stored } from '@naru/api';
+import { equalJson, type Ingress, type Stored } from '@naru/api';
 import { encodePath, normalizeHost, normalizePath } from '../model/normal-url.ts';
 import type { Protection } from '../model/protection.ts';
 import {
@@ -10,9 +10,10 @@ import {
   type HeaderFilter,
   type Route,
   type RouteFilters,
+  type Transport,
 } from '../model/route.ts';
 import { quote, type Warning } from '../model/warning.ts';
-import { rulesOf, type IngressRule, type IngressRules } from './ingress-rules.ts';
+import { rulesOf, unavailable, type IngressRule, type IngressRules, type PathMatch } from './ingress-rules.ts';
 import { PathTable } from './path-table.ts';
 
 /** The key of a TLS Secret, as NAMESPACE/NAME. */
@@ -22,12 +23,14 @@ interface Entry {
   readonly source: IngressRules;
   readonly rule: IngressRule;
   route: Route;
+  /** The same route for a host that has TLS. */
+  redirecting?: Route;
 }
 
 interface Host {
   readonly paths: PathTable<Entry>;
-  /** The same rules in lowercase; set only if one of them is protected. */
-  caseless?: PathTable<Entry>;
+  /** The same rules as a backend or ingress-nginx may read them; set only if one of them is protected. */
+  readings?: readonly PathTable<Entry>[];
 }
 
 const pathTooLong: Route = {
@@ -47,9 +50,14 @@ export class RouteTable {
   readonly ingresses: readonly IngressRules[];
   readonly #hosts = new Map<string, Host>();
   readonly #secrets = new Map<string, SecretKey>();
+  /** The names in `spec.tls`, with or without a Secret. */
   readonly #tlsHosts = new Map<string, true>();
+  /** The hosts that answer 503, each with the Ingress that is the cause. */
+  readonly #closedHosts = new Map<string, IngressRules>();
   /** The served rules, by their namespace, host and path as written. */
   readonly #entries = new Map<string, Entry[]>();
+  /** All rules of each host, oldest first. */
+  readonly #entriesByHost = new Map<string, Entry[]>();
   readonly #conflicts = new Map<IngressRules, Warning[]>();
   /** The default backend of an Ingress without rules. */
   readonly #catchAll = new PathTable<Entry>();
@@ -62,15 +70,19 @@ export class RouteTable {
    */
   constructor(ingresses: readonly Stored<Ingress>[], previous?: RouteTable) {
     const parsed = new Map(previous?.ingresses.map((each) => [each.object, each]));
-    this.ingresses = ingresses.toSorted(byAge).map((each) => parsed.get(each) ?? rulesOf(each));
+    this.ingresses = withSharedExpressions(ingresses.toSorted(byAge).map((each) => parsed.get(each) ?? rulesOf(each)));
+    for (const each of this.ingresses)
+      if (each.settings.closesHosts === true && each.settings.canary === undefined)
+        for (const host of each.hosts) this.#closedHosts.set(host, each);
     for (const { host, secret } of this.ingresses.flatMap(({ tls }) => tls)) {
-      this.#tlsHosts.set(host, true);
+      if (host !== '') this.#tlsHosts.set(host, true);
       if (secret !== undefined && !this.#secrets.has(host)) this.#secrets.set(host, secret);
     }
     for (const each of this.ingresses) if (each.settings.canary === undefined) this.#add(each);
     for (const each of this.ingresses)
       if (each.settings.canary !== undefined) this.#addCanary(each, each.settings.canary);
-    this.#addCaseless();
+    for (const each of this.ingresses) if (each.settings.redirects?.hasWwwAlias === true) this.#addWwwAliases(each);
+    this.#addReadings();
   }
 
   /**
@@ -85,18 +97,19 @@ export class RouteTable {
       this.#catchAll.find('/') ??
       (rules === this.#hosts.get('') ? this.#oldestDefault : undefined);
     if (entry === 'too-long') return pathTooLong;
-    if (entry === undefined || rules?.caseless === undefined) return entry?.route;
-    const { caseless } = rules;
-    const { protections: own = [] } = entry.route;
-    const others = readingsOf(path).map((each) => caseless.find(each));
+    if (entry === undefined) return undefined;
+    const route = this.#routeOf(entry, name);
+    if (rules?.readings === undefined) return route;
+    const { protections: own = [] } = route;
+    const others = rules.readings.flatMap((table) => readingsOf(path).map((each) => table.find(each)));
     if (!others.every((each) => each !== 'too-long')) return pathTooLong;
     const more = others.flatMap((each) => each?.rule.protection ?? []).filter((each) => !own.includes(each));
-    return more.length === 0 ? entry.route : { ...entry.route, protections: [...own, ...new Set(more)] };
+    return more.length === 0 ? route : { ...route, protections: [...own, ...new Set(more)] };
   }
 
-  /** The hosts that have rules or a TLS Secret. */
+  /** The hosts that have rules or TLS. */
   hostnames(): readonly string[] {
-    return [...this.#hosts.keys(), ...this.#secrets.keys()];
+    return [...this.#hosts.keys(), ...this.#tlsHosts.keys()];
   }
 
   /** The exact paths and prefixes that apply to a host; undefined if a regular expression does. */
@@ -122,14 +135,31 @@ export class RouteTable {
     return [...source.warnings, ...(this.#conflicts.get(source) ?? [])];
   }
 
+  /** A rule for a wildcard or for any host serves hosts with and without TLS. */
+  #routeOf(entry: Entry, host: string): Route {
+    if (findByHost(this.#tlsHosts, host) === undefined || entry.source.settings.forwarding.httpsRedirect === 'never')
+      return entry.route;
+    return (entry.redirecting ??= { ...entry.route, requiresHttps: true });
+  }
+
   #add(source: IngressRules): void {
     for (const host of source.hosts) if (!this.#hosts.has(host)) this.#hosts.set(host, { paths: new PathTable() });
-    for (const rule of source.rules) {
-      const { host, match, backend } = rule;
-      const hasTls = findByHost(this.#tlsHosts, host ?? '') === true;
-      const entry = { source, rule, route: routeOf(source, rule, { hasTls }) };
+    for (const host of source.hosts) {
+      const cause = this.#closedHosts.get(host);
+      if (cause !== undefined && source.settings.closesHosts !== true)
+        append(this.#conflicts, source, {
+          reason: 'UnsupportedProtection',
+          message: `Requests for ${host || 'any host'} get 503 because the Ingress ${cause.key} restricts the whole host in a way that naru does not implement`,
+        });
+    }
+    for (const written of source.rules) {
+      const { host, match, backend } = written;
+      const rule =
+        host !== undefined && this.#closedHosts.has(host) ? { ...written, protection: unavailable } : written;
+      const entry = { source, rule, route: routeOf(source, rule) };
       const paths = host === undefined ? this.#catchAll : this.#hosts.get(host)?.paths;
       const winner = paths?.add(match, entry) ?? entry;
+      if (host !== undefined) append(this.#entriesByHost, host, entry);
       if (winner === entry) append(this.#entries, placeOf(source, rule), entry);
       else if (winner.source !== source)
         append(this.#conflicts, source, {
@@ -154,11 +184,13 @@ export class RouteTable {
             warn(`${describe(rule)} already has the older canary ${main.canary.route.ingress}`);
           continue;
         }
-        const own = routeOf(source, rule, { hasTls: false });
+        const own = routeOf(source, rule);
         const affinity = source.settings.affinity === undefined ? main.affinity : affinityOf(source, entry.rule);
         const { filters = { responseHeaders: [], prefix: '', requestHeaders: [] } } = main;
         const requestHeaders = [...filters.requestHeaders, ...withoutPassword(rule.protection)];
-        const route = { ...own, filters: { ...filters, requestHeaders }, transport: main.transport, affinity };
+        const inherited = transportOf(entry.source, rule);
+        const transport = own.transport?.tls === undefined ? inherited : { ...inherited, tls: own.transport.tls };
+        const route = { ...own, filters: { ...filters, requestHeaders }, transport, affinity };
         entry.route = { ...main, canary: { rule: canaryRule, route } };
         if (!compared.has(entry.source) && overrides(source, entry.source))
           warn(`A canary uses the rewrite, redirect, CORS and proxy annotations of ${entry.source.key}, not its own`);
@@ -167,20 +199,55 @@ export class RouteTable {
     }
   }
 
-  #addCaseless(): void {
-    const byHost = Map.groupBy([...this.#entries.values()].flat(), ({ rule }) =>
-      rule.host === undefined ? undefined : this.#hosts.get(rule.host),
-    );
-    for (const [host, entries] of byHost) {
-      if (host === undefined || entries.every(({ rule }) => rule.protection === undefined)) continue;
-      host.caseless = new PathTable();
-      for (const entry of entries) {
-        const { match } = entry.rule;
-        const isLiteral = match.type === 'Exact' || match.type === 'Prefix';
-        host.caseless.add(isLiteral ? { ...match, path: match.path.toLowerCase() } : match, entry);
-      }
+  #addWwwAliases(source: IngressRules): void {
+    for (const hostname of source.hosts.filter((each) => /^[^*]/u.test(each))) {
+      const host = hostname.startsWith('www.') ? hostname.slice('www.'.length) : `www.${hostname}`;
+      if (this.#hosts.has(host)) continue;
+      const redirect = { hostname, statusCode: 308 };
+      const rule: IngressRule = {
+        host,
+        path: undefined,
+        match: { type: 'Default' },
+        backend: undefined,
+        protection: undefined,
+        redirect,
+      };
+      const paths = new PathTable<Entry>();
+      paths.add(rule.match, { source, rule, route: routeOf(source, rule) });
+      this.#hosts.set(host, { paths });
     }
   }
+
+  #addReadings(): void {
+    for (const [name, entries] of this.#entriesByHost) {
+      const host = this.#hosts.get(name);
+      if (host === undefined || entries.every(({ rule }) => rule.protection === undefined)) continue;
+      const tableOf = (matchOf: (rule: IngressRule) => PathMatch): PathTable<Entry> => {
+        const table = new PathTable<Entry>();
+        for (const entry of entries) {
+          const match = matchOf(entry.rule);
+          const isLiteral = match.type === 'Exact' || match.type === 'Prefix';
+          table.add(isLiteral ? { ...match, path: match.path.toLowerCase() } : match, entry);
+        }
+        return table;
+      };
+      const differsInNginx = entries.some(({ rule }) => rule.nginxMatch !== undefined);
+      host.readings = [
+        tableOf(({ match }) => match),
+        ...(differsInNginx ? [tableOf(({ match, nginxMatch = match }) => nginxMatch)] : []),
+      ];
+    }
+  }
+}
+
+/** As in ingress-nginx, `use-regex` and `rewrite-target` apply to the other Ingresses of a host too. */
+function withSharedExpressions(ingresses: readonly IngressRules[]): readonly IngressRules[] {
+  const all = new Set(ingresses.flatMap(({ regexHosts }) => regexHosts));
+  return ingresses.map((each) => {
+    const own = new Set(each.regexHosts);
+    const inherited = each.hosts.filter((host) => all.has(host) && !own.has(host));
+    return equalJson(inherited, each.inheritedRegexHosts) ? each : rulesOf(each.object, inherited);
+  });
 }
 
 /**
@@ -225,15 +292,23 @@ function affinityOf({ settings: { affinity } }: IngressRules, { match }: Ingress
 const withoutPassword = (protection: Protection | undefined): readonly HeaderFilter[] =>
   protection?.basicAuth === undefined ? [] : [{ remove: ['authorization'] }];
 
-function routeOf(source: IngressRules, rule: IngressRule, { hasTls }: { readonly hasTls: boolean }): Route {
-  const { rewriteTarget: target, upstreamHost, forwardedPrefix, cors, transport, ...rest } = source.settings.forwarding;
-  const { match, backend } = rule;
-  const protection = backend === undefined ? { isUnavailable: true } : rule.protection;
+/** Without a name in the annotations, the backend's certificate must have one of its Service. */
+function transportOf({ settings }: IngressRules, { backend }: IngressRule): Transport | undefined {
+  const { transport } = settings.forwarding;
+  const { tls } = transport ?? {};
+  if (backend === undefined || tls?.verification?.dnsNames.length !== 0) return transport;
+  const name = `${backend.service}.${backend.namespace}.svc`;
+  const verification = { ...tls.verification, dnsNames: [name, `${name}.cluster.local`] };
+  return { ...transport, tls: { ...tls, verification } };
+}
+
+function routeOf(source: IngressRules, rule: IngressRule): Route {
+  const { rewriteTarget: target, upstreamHost, forwardedPrefix, cors, httpsRedirect } = source.settings.forwarding;
+  const { host = '', match, backend, protection, redirect } = rule;
   const path =
     match.type === 'Regex' && target !== undefined && target !== match.path
       ? { type: 'ReplaceRegexMatch', replaceRegexMatch: { pattern: match.pattern, target } }
       : undefined;
-  const requiresHttps = rest.httpsRedirect === 'always' || (rest.httpsRedirect === 'with-tls' && hasTls);
   const requestHeaders = [
     ...(forwardedPrefix === undefined ? [] : [{ set: [{ name: 'x-forwarded-prefix', value: forwardedPrefix }] }]),
     ...withoutPassword(protection),
@@ -242,7 +317,7 @@ function routeOf(source: IngressRules, rule: IngressRule, { hasTls }: { readonly
     requestHeaders,
     responseHeaders: [],
     urlRewrite: { ...(path && { path }), ...(upstreamHost === undefined ? {} : { hostname: upstreamHost }) },
-    requiresHttps,
+    redirect,
     cors,
     prefix: '',
   };
@@ -250,8 +325,11 @@ function routeOf(source: IngressRules, rule: IngressRule, { hasTls }: { readonly
     ingress: source.key,
     ...proxyChoiceOf(source.object),
     backend,
-    filters: requiresHttps || (path ?? upstreamHost ?? requestHeaders[0] ?? cors) !== undefined ? filters : undefined,
-    transport,
+    requiresHttps:
+      httpsRedirect === 'always' ||
+      (httpsRedirect === 'with-tls' && host === '' && source.tls.some((each) => each.host === '')),
+    filters: (path ?? upstreamHost ?? requestHeaders[0] ?? redirect ?? cors) === undefined ? undefined : filters,
+    transport: transportOf(source, rule),
     protections: protection && [protection],
     affinity: affinityOf(source, rule),
   };

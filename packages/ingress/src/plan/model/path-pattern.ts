@@ -5,10 +5,13 @@ import { encodePath, normalizePath } from './normal-url.ts';
 const PATTERN_LENGTH_MAX = 1024;
 /** Matching time also grows with the size of the compiled program, which repetition counts multiply. */
 const PROGRAM_SIZE_MAX = 2000;
-/** The total program size of an Ingress's paths, which bounds the time to compile them. */
-const INGRESS_PROGRAM_SIZE_MAX = 50_000;
+/** The total program size of an Ingress or a route, which bounds the time to compile them. */
+const OBJECT_PROGRAM_SIZE_MAX = 50_000;
 
-/** The program size that one Ingress's expressions have used so far. */
+/** Bounds the work of regular expressions for one request, which blocks all others, to some tens of milliseconds. */
+export const MATCH_STEPS_MAX = 1_000_000;
+
+/** The program size that one Ingress's or route's expressions have used so far. */
 export interface ProgramSizes {
   total: number;
 }
@@ -16,7 +19,7 @@ export interface ProgramSizes {
 /** Compiles an RE2 expression, or returns the reason why it is invalid. */
 export function compilePattern(text: string, flags = 0, sizes: ProgramSizes = { total: 0 }): RE2JS | string {
   if (text.length > PATTERN_LENGTH_MAX) return `longer than ${PATTERN_LENGTH_MAX} characters`;
-  if (sizes.total > INGRESS_PROGRAM_SIZE_MAX) return 'the expressions of this Ingress are too complex together';
+  if (sizes.total > OBJECT_PROGRAM_SIZE_MAX) return 'the expressions of this object are too complex together';
   try {
     const pattern = RE2JS.compile(text, flags);
     sizes.total += pattern.programSize();

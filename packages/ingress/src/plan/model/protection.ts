@@ -1,5 +1,5 @@
 /** The access rules of a route. */
-import { cidrContains, parseIp, type Cidr } from '@naru/api';
+import { cidrContains, parseIp, type Cidr, type IpAddress } from '@naru/api';
 
 export interface BasicAuth {
   readonly namespace: string;
@@ -32,6 +32,16 @@ export interface ExternalAuth {
   readonly responseHeaders: readonly string[];
 }
 
+/** The limits for each client address. */
+export interface RequestLimits {
+  /** Requests are counted together if their limits have the same zone. */
+  readonly zone: string;
+  /** A client may be `burst` requests ahead of a rate. */
+  readonly rates: readonly { readonly perMs: number; readonly burst: number }[];
+  readonly inFlightMax: number;
+  readonly exempt: readonly Cidr[];
+}
+
 /** The access rules that one Ingress applies to a request. */
 export interface Protection {
   /** Set if the Ingress cannot be served as written. Every request then gets 503. */
@@ -44,15 +54,22 @@ export interface Protection {
   readonly externalAuth?: ExternalAuth | undefined;
   /** Whether an allowed address, a valid password or the server's approval is enough. By default, all are required. */
   readonly isSatisfiedByAny?: boolean | undefined;
+  readonly limits?: RequestLimits | undefined;
+}
+
+const parseClient = (client: string): IpAddress | undefined => parseIp(client.replace(/%.*/u, ''));
+
+export function isInRanges(ranges: readonly Cidr[], client: string): boolean {
+  const ip = ranges.length === 0 ? undefined : parseClient(client);
+  return ip !== undefined && ranges.some((each) => cidrContains(each, ip));
 }
 
 /** Whether a client is let in, kept out, or has to authenticate. */
 export function accessOf(protection: Protection, client: string): 'unavailable' | 'allowed' | 'forbidden' | 'login' {
   const { isUnavailable, allow, deny, isSatisfiedByAny } = protection;
   if (isUnavailable === true) return 'unavailable';
-  const ip = parseIp(client.replace(/%.*/u, ''));
-  const isIn = (ranges: readonly Cidr[]): boolean => ip !== undefined && ranges.some((each) => cidrContains(each, ip));
-  const passes = (deny === undefined || (ip !== undefined && !isIn(deny))) && (allow === undefined || isIn(allow));
+  const isDenied = deny !== undefined && (parseClient(client) === undefined || isInRanges(deny, client));
+  const passes = !isDenied && (allow === undefined || isInRanges(allow, client));
   const hasLogin = (protection.basicAuth ?? protection.externalAuth) !== undefined;
   if (hasLogin && isSatisfiedByAny === true) return passes && allow !== undefined ? 'allowed' : 'login';
   if (!passes) return 'forbidden';

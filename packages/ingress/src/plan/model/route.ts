@@ -1,6 +1,7 @@
 /** The model that Ingresses and Gateway routes compile to, and the request that it is matched against. */
 import { keyOf, type KubeObject } from '@naru/api';
 import type { RE2JS } from 're2js';
+import type { BackendTls } from './backend-tls.ts';
 import type { PathPattern } from './path-pattern.ts';
 import type { Protection } from './protection.ts';
 
@@ -40,6 +41,8 @@ export interface Route {
   readonly transport?: Transport | undefined;
   /** Whether its host passes through nginx or HAProxy to the built-in proxy, at the user's request. */
   readonly needsBuiltInProxy?: boolean | undefined;
+  /** Whether plain HTTP requests are redirected to HTTPS. */
+  readonly requiresHttps?: boolean | undefined;
   /** If set, the request gets this error. */
   readonly refusal?: { readonly status: number; readonly message: string };
   /** A request must satisfy all of these. */
@@ -56,6 +59,8 @@ export type BackendProtocol = 'http' | 'https' | 'h2c' | 'h2';
 export interface Transport {
   /** Overrides the protocol of the Service port's appProtocol. */
   readonly protocol?: BackendProtocol | undefined;
+  readonly tls?: BackendTls | undefined;
+  readonly throttle?: Throttle | undefined;
   readonly connectTimeoutMs?: number | undefined;
   /** Timeout for the response headers, and between two reads of the response body. */
   readonly readTimeoutMs?: number | undefined;
@@ -67,6 +72,13 @@ export interface Transport {
   readonly backendRequestTimeoutMs?: number | undefined;
   /** A larger request body gets 413. */
   readonly bodyBytesMax?: number | undefined;
+}
+
+/** Limits the speed of each response body. */
+export interface Throttle {
+  readonly bytesPerSecond: number;
+  /** This much is sent at full speed. */
+  readonly afterBytes: number;
 }
 
 /** Which requests go to a canary. The header is considered first, then the cookie, then the weight. */
@@ -119,6 +131,8 @@ export interface UrlRewrite {
 }
 
 export interface Redirect extends UrlRewrite {
+  /** A template for the whole URL, which only annotations produce; see `expandUrl`. */
+  readonly location?: string;
   readonly scheme?: string;
   readonly port?: number;
   readonly statusCode?: number;
@@ -129,8 +143,6 @@ export interface RouteFilters {
   readonly responseHeaders: readonly HeaderFilter[];
   readonly urlRewrite?: UrlRewrite | undefined;
   readonly redirect?: Redirect | undefined;
-  /** Whether plain HTTP requests are redirected to HTTPS. */
-  readonly requiresHttps?: boolean | undefined;
   readonly cors?: Cors | undefined;
   /** The matched path prefix, which ReplacePrefixMatch replaces. */
   readonly prefix: string;

@@ -18,6 +18,9 @@ const variables: ReadonlyMap<string, Value> = new Map<string, Value>([
   ['escaped_request_uri', (request) => encodeURIComponent(uri(request))],
 ]);
 
+/** For messages. */
+export const URL_VARIABLES = '$scheme, $host, $http_host, $request_method, $request_uri and $escaped_request_uri';
+
 const variable = /\$\{?(\w*)\}?/gu;
 
 /** Whether a text has only printable ASCII characters and known variables. */

@@ -6,6 +6,7 @@ export interface Warning {
     | 'InvalidAnnotation'
     | 'InvalidAuthSecret'
     | 'InvalidAuthURL'
+    | 'InvalidBackendSecret'
     | 'InvalidEndpoints'
     | 'InvalidIngress'
     | 'InvalidPath'

@@ -1,4 +1,6 @@
+import { ipBits, isDns1123Subdomain, parseCidr, type Cidr } from '@naru/api';
 import { quote, type Warning } from '../../model/warning.ts';
+import { parseAddress } from '../../request/endpoints.ts';
 
 export const NGINX_PREFIX = 'nginx.ingress.kubernetes.io/';
 
@@ -39,6 +41,30 @@ export const itemsOf = (text: string): string[] =>
     .map((each) => each.trim())
     .filter((each) => each !== '');
 
+function parseRange(value: string): Cidr | undefined {
+  const ip = parseAddress(value);
+  const range = ip === undefined ? parseCidr(value) : { ...ip, prefixLength: ipBits[ip.family] };
+  // An IPv4-mapped range would match no client, because their addresses are unmapped.
+  return range?.family === 6 && range.number >> 32n === 0xffffn ? undefined : range;
+}
+
+export const ranges = (lengthMin: number): Syntax<readonly Cidr[]> => ({
+  expected: 'a comma-separated list of IP addresses or CIDRs',
+  parse(value) {
+    const parsed = itemsOf(value).map(parseRange);
+    return parsed.length >= lengthMin && parsed.every((each) => each !== undefined) ? parsed : undefined;
+  },
+});
+
+/** NAME or NAMESPACE/NAME. */
+export const secretIn = (namespace: string): Syntax<string> => ({
+  expected: "the name of a Secret in the Ingress's namespace",
+  parse(value) {
+    const name = value.startsWith(`${namespace}/`) ? value.slice(namespace.length + 1) : value;
+    return isDns1123Subdomain(name).length === 0 ? name : undefined;
+  },
+});
+
 /** Reads ingress-nginx annotations by their short names. It records invalid values, and which annotations were never read. */
 export class AnnotationReader {
   readonly warnings: Warning[] = [];
@@ -55,12 +81,21 @@ export class AnnotationReader {
     return this.#annotations[NGINX_PREFIX + name] !== undefined;
   }
 
+  hasValue(name: string): boolean {
+    return (this.#annotations[NGINX_PREFIX + name]?.trim() ?? '') !== '';
+  }
+
   /** An annotation's value. An empty one counts as missing, and an invalid one is ignored with a warning. */
   optional<T>(name: string, syntax: Syntax<T>): T | undefined {
     const text = this.#text(name) ?? '';
     const value = text === '' ? undefined : syntax.parse(text);
     if (text !== '' && value === undefined) this.ignore(name, `must be ${syntax.expected}, not ${quote(text)}`);
     return value;
+  }
+
+  /** Like `strict`, but an empty value counts as missing, because charts render unset values that way. */
+  strictIfSet<T>(name: string, syntax: Syntax<T>): T | undefined {
+    return this.#text(name) === '' ? undefined : this.strict(name, syntax);
   }
 
   /** The value of an annotation that is unsafe to ignore. An invalid one makes the Ingress unavailable. */

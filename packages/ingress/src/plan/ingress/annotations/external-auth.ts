@@ -1,9 +1,7 @@
 /** Reads `auth-url` and the annotations that belong to it. */
 import type { ExternalAuth } from '../../model/protection.ts';
-import { isUrlTemplate } from '../../model/url-template.ts';
+import { isUrlTemplate, URL_VARIABLES } from '../../model/url-template.ts';
 import { itemsOf, matching, type AnnotationReader, type Syntax } from './annotation-reader.ts';
-
-const VARIABLES = '$scheme, $host, $http_host, $request_method, $request_uri and $escaped_request_uri';
 
 /**
  * The client chooses the value of `$host`, so such a URL is never resolved: it is routed by the rules of that host.
@@ -12,7 +10,7 @@ const VARIABLES = '$scheme, $host, $http_host, $request_method, $request_uri and
 const authUrl = (
   hosts: readonly string[],
 ): Syntax<Pick<ExternalAuth, 'server' | 'ingressPort' | 'authority' | 'target'>> => ({
-  expected: `an HTTP URL whose host is a name, an address or $host, and whose only variables are ${VARIABLES}`,
+  expected: `an HTTP URL whose host is a name, an address or $host, and whose only variables are ${URL_VARIABLES}`,
   parse(text) {
     const [, scheme = '', authority = '', rest = ''] =
       /^(https?|\$scheme):\/\/([^/?#@]+)([/?][^#]*)?$/u.exec(text) ?? [];
@@ -29,7 +27,7 @@ const authUrl = (
 });
 
 const signInUrl: Syntax<string> = {
-  expected: `a URL whose only variables are ${VARIABLES}`,
+  expected: `a URL whose only variables are ${URL_VARIABLES}`,
   parse: (text) => (isUrlTemplate(text) ? text : undefined),
 };
 
@@ -42,7 +40,9 @@ const headerNames: Syntax<readonly string[]> = {
 };
 
 export function readExternalAuth(reader: AnnotationReader, hosts: readonly string[]): ExternalAuth | undefined {
-  if (!reader.has('auth-url')) return undefined;
+  if (!['auth-signin', 'auth-response-headers'].some((each) => reader.hasValue(each)) && !reader.has('auth-url'))
+    return undefined;
+  if (!reader.has('auth-url')) reader.refuse('auth-url', 'is missing');
   const url = reader.strict('auth-url', authUrl(hosts));
   const method = reader.optional('auth-method', matching(/^(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS)$/u, 'a method'));
   const signIn = reader.optional('auth-signin', signInUrl);

@@ -1,13 +1,25 @@
 /** Translates the annotations of ingress-nginx into the settings of the route model. */
-import { ipBits, isDns1123Subdomain, namespaceOf, parseCidr, type Cidr, type Ingress } from '@naru/api';
+import { keyOf, namespaceOf, type Ingress } from '@naru/api';
 import { compilePattern } from '../../model/path-pattern.ts';
 import type { BasicAuth, Protection } from '../../model/protection.ts';
 import type { CanaryRule, CookieAffinity, Cors, Transport } from '../../model/route.ts';
 import { quote, type Warning } from '../../model/warning.ts';
-import { parseAddress } from '../../request/endpoints.ts';
-import { AnnotationReader, boolean, integer, itemsOf, matching, oneOf, type Syntax } from './annotation-reader.ts';
+import {
+  AnnotationReader,
+  boolean,
+  integer,
+  itemsOf,
+  matching,
+  oneOf,
+  ranges,
+  secretIn,
+  type Syntax,
+} from './annotation-reader.ts';
 import { readExternalAuth } from './external-auth.ts';
-import { unsupportedAnnotations } from './unsupported.ts';
+import { readRequestLimits, readThrottle } from './limits.ts';
+import { readProxySsl } from './proxy-ssl.ts';
+import { readRedirects, type Redirects } from './redirects.ts';
+import { judgeUnread } from './unsupported.ts';
 
 /** The settings that a canary inherits from the Ingress whose traffic it shares. */
 interface Forwarding {
@@ -15,15 +27,18 @@ interface Forwarding {
   readonly rewriteTarget?: string | undefined;
   readonly upstreamHost?: string | undefined;
   readonly forwardedPrefix?: string | undefined;
-  /** `with-tls` redirects only hosts that are listed in `spec.tls`. */
-  readonly httpsRedirect?: 'always' | 'with-tls' | undefined;
+  /** By default, the hosts that any `spec.tls` names are redirected. `with-tls` adds the rules without a host, if their Ingress has TLS for them. */
+  readonly httpsRedirect?: 'always' | 'with-tls' | 'never' | undefined;
   readonly cors?: Cors | undefined;
   readonly transport?: Transport | undefined;
 }
 
 export interface IngressSettings {
   readonly forwarding: Forwarding;
+  readonly redirects?: Redirects | undefined;
   readonly protection?: Protection | undefined;
+  /** Whether the other Ingresses of its hosts are unavailable too. */
+  readonly closesHosts?: boolean | undefined;
   readonly affinity?: CookieAffinity | undefined;
   readonly canary?: CanaryRule | undefined;
   readonly warnings: readonly Warning[];
@@ -61,21 +76,6 @@ const size: Syntax<number> = {
   },
 };
 
-function parseRange(value: string): Cidr | undefined {
-  const ip = parseAddress(value);
-  const range = ip === undefined ? parseCidr(value) : { ...ip, prefixLength: ipBits[ip.family] };
-  // An IPv4-mapped range would match no client, because their addresses are unmapped.
-  return range?.family === 6 && range.number >> 32n === 0xffffn ? undefined : range;
-}
-
-const ranges = (lengthMin: number): Syntax<readonly Cidr[]> => ({
-  expected: 'a comma-separated list of IP addresses or CIDRs',
-  parse(value) {
-    const parsed = itemsOf(value).map(parseRange);
-    return parsed.length >= lengthMin && parsed.every((each) => each !== undefined) ? parsed : undefined;
-  },
-});
-
 const rewriteTarget: Syntax<string> = {
   expected: 'a path whose only variables are $1 to $9',
   parse(value) {
@@ -88,32 +88,53 @@ const rewriteTarget: Syntax<string> = {
 
 export function settingsOf(ingress: Ingress): IngressSettings {
   const reader = new AnnotationReader(ingress.metadata.annotations ?? {});
-  const forwarding = readForwarding(reader);
+  const forwarding = readForwarding(reader, namespaceOf(ingress));
+  const redirects = readRedirects(reader);
   const affinity = readAffinity(reader);
   const canary = readCanary(reader);
   const protection = readProtection(reader, ingress);
-  const warnings = [...reader.warnings, ...unsupportedAnnotations(reader.unread())];
-  const isUnavailable = reader.isUnavailable || warnings.some(({ reason }) => reason === 'UnsupportedProtection');
-  return { forwarding, affinity, canary, protection: isUnavailable ? { isUnavailable } : protection, warnings };
+  const { warnings, unavailable, isHttpsOnly } = judgeUnread(reader.unread());
+  const isUnavailable = reader.isUnavailable || unavailable !== undefined;
+  return {
+    forwarding: isHttpsOnly ? { ...forwarding, httpsRedirect: 'always' } : forwarding,
+    redirects,
+    affinity,
+    canary,
+    protection: isUnavailable ? { isUnavailable } : protection,
+    closesHosts: unavailable === 'hosts',
+    warnings: [...reader.warnings, ...warnings],
+  };
 }
 
 /** Returns undefined if none of the object's fields is set. */
 const ifAnySet = <T extends object>(object: T): T | undefined =>
   Object.values(object).some((each) => each !== undefined) ? object : undefined;
 
-function readForwarding(reader: AnnotationReader): Forwarding {
-  const isForced = reader.optional('force-ssl-redirect', boolean) === true;
-  const isWithTls = reader.optional('ssl-redirect', boolean) === true;
+function readForwarding(reader: AnnotationReader, namespace: string): Forwarding {
+  const isForced = reader.strictIfSet('force-ssl-redirect', boolean) === true;
+  const withTls = reader.optional('ssl-redirect', boolean);
+  const protocol = reader.strictIfSet(
+    'backend-protocol',
+    oneOf({ HTTP: 'http', HTTPS: 'https', GRPC: 'h2c', GRPCS: 'h2' }),
+  );
+  // Like ingress-nginx without --enable-ssl-passthrough, naru ends TLS. A backend that expects TLS must not get plain text then.
+  if (protocol !== 'https' && protocol !== 'h2' && reader.optional('ssl-passthrough', boolean) === true)
+    reader.refuse(
+      'ssl-passthrough',
+      'is not implemented. With backend-protocol HTTPS, naru ends TLS and encrypts the request again',
+    );
   return {
     isRegex: reader.optional('use-regex', boolean) === true,
     // Without its rewrite, an Ingress would expose other paths of the backend than intended.
     rewriteTarget: reader.strict('rewrite-target', rewriteTarget) || undefined,
     upstreamHost: reader.optional('upstream-vhost', hostName),
     forwardedPrefix: reader.optional('x-forwarded-prefix', plainPath),
-    httpsRedirect: isForced ? 'always' : isWithTls ? 'with-tls' : undefined,
+    httpsRedirect: isForced ? 'always' : withTls === undefined ? undefined : withTls ? 'with-tls' : 'never',
     cors: readCors(reader),
     transport: ifAnySet({
-      protocol: reader.optional('backend-protocol', oneOf({ HTTP: 'http', HTTPS: 'https', GRPC: 'h2c', GRPCS: 'h2' })),
+      protocol,
+      tls: readProxySsl(reader, namespace),
+      throttle: readThrottle(reader),
       bodyBytesMax: reader.optional('proxy-body-size', size),
       connectTimeoutMs: reader.optional('proxy-connect-timeout', timeout),
       readTimeoutMs: reader.optional('proxy-read-timeout', timeout),
@@ -134,6 +155,7 @@ function readProtection(reader: AnnotationReader, ingress: Ingress): Protection 
     deny: reader.strict('denylist-source-range', ranges(0)),
     basicAuth: readBasicAuth(reader, namespaceOf(ingress)),
     externalAuth: readExternalAuth(reader, ingress.spec?.rules?.flatMap(({ host }) => host ?? []) ?? []),
+    limits: readRequestLimits(reader, keyOf(ingress)),
   });
   return rules && { ...rules, isSatisfiedByAny };
 }
@@ -142,13 +164,7 @@ function readBasicAuth(reader: AnnotationReader, namespace: string): BasicAuth |
   if (!reader.has('auth-type') && !reader.has('auth-secret')) return undefined;
   for (const name of ['auth-type', 'auth-secret']) if (!reader.has(name)) reader.refuse(name, 'is missing');
   reader.strict('auth-type', matching(/^basic$/u, 'basic'));
-  const secret = reader.strict('auth-secret', {
-    expected: "the name of a Secret in the Ingress's namespace",
-    parse(value) {
-      const name = value.startsWith(`${namespace}/`) ? value.slice(namespace.length + 1) : value;
-      return isDns1123Subdomain(name).length === 0 ? name : undefined;
-    },
-  });
+  const secret = reader.strict('auth-secret', secretIn(namespace));
   const format = reader.strict('auth-secret-type', oneOf({ 'auth-file': 'auth-file', 'auth-map': 'auth-map' }));
   const realm = reader.optional('auth-realm', matching(/^\P{Cc}{1,256}$/u, 'one line of text')) ?? '';
   return secret === undefined ? undefined : { namespace, secret, format: format ?? 'auth-file', realm };
