@@ -5,6 +5,8 @@ import { defaultOptions, describeCluster } from '@naru/naru';
 import { lowestBindablePort } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
+import { backendTlsPolicies } from '../../packages/ingress/src/plan/gateway/objects.ts';
+import { apiVersion, definitionOf, gatewayResources } from '../../packages/ingress/test/gateway-fixtures.ts';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
 import {
   answersHello,
@@ -76,6 +78,36 @@ await t.test(
     t.equal(await status('guess'), 401);
   },
 );
+
+await t.test("the ingress may read a BackendTLSPolicy's ConfigMap and write its status", async (t) => {
+  const list = (items: readonly object[]): string => JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
+  await apply(cluster, list([...gatewayResources, backendTlsPolicies].map(definitionOf)));
+  await cluster.kubectl('wait', '--for=condition=Established', 'crd', '--all');
+  const specs = {
+    BackendTLSPolicy: {
+      targetRefs: [{ group: '', kind: 'Service', name: 'hello' }],
+      validation: {
+        hostname: 'hello',
+        caCertificateRefs: [{ group: '', kind: 'ConfigMap', name: 'kube-root-ca.crt' }],
+      },
+    },
+    Gateway: { gatewayClassName: 'naru', listeners: [{ name: 'http', protocol: 'HTTP', port: ownHttpPort }] },
+    HTTPRoute: {
+      parentRefs: [{ name: 'tls' }],
+      hostnames: ['tls.example'],
+      rules: [{ backendRefs: [{ name: 'hello', port: 8080 }] }],
+    },
+  };
+  await apply(
+    cluster,
+    list(Object.entries(specs).map(([kind, spec]) => ({ apiVersion, kind, metadata: { name: 'tls' }, spec }))),
+  );
+  const conditions = ['get', 'backendtlspolicy', 'tls', '-o', 'jsonpath={.status.ancestors[*].conditions[*].status}'];
+  await eventually(async () => (await cluster.kubectl(...conditions)) === 'True True', patiently);
+  const { statusCode, body } = await request(base, { headers: { host: 'tls.example' } });
+  await body.dump();
+  t.equal(statusCode, 502, 'the pod has no TLS');
+});
 
 await t.test("a redirect to HTTPS uses the HTTPS port that is paired with the request's HTTP port", async (t) => {
   await cluster.kubectl('annotate', 'ingress', 'hello', 'nginx.ingress.kubernetes.io/force-ssl-redirect=true');

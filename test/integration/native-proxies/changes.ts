@@ -290,7 +290,11 @@ await t.test('a refused certificate affects only its host', async (t) => {
   t.match(await fixture.get('bad.test', '/', { tls: true }), { body: 'pod' }, 'with the default certificate');
   t.strictSame(
     (await fixture.metric('naru_ingress_host_native')).filter((each) => !each.endsWith('reason=""} 1')),
-    ['{listener="https",host="bad.test",reason="certificate refused"} 1'],
+    [
+      '{listener="http",host="bad.test",reason="redirect"} 0',
+      '{listener="http",host="good.test",reason="redirect"} 0',
+      '{listener="https",host="bad.test",reason="certificate refused"} 1',
+    ],
   );
   await traffic[Symbol.asyncDispose]();
   t.strictSame([...traffic.answers], ['pod']);

@@ -2,14 +2,14 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { startTimeout, type Clock } from '@naru/component';
 import type { ConnectOptions } from './backend.ts';
-import { connectionOptionsOf, type TlsClient } from './tls-client.ts';
 
 export interface DialerOptions {
   /** HOST:PORT, with an IP address or a host name. */
   readonly address: string;
   /** The ALPN protocol to offer over TLS; undefined connects without TLS. */
   readonly alpn: 'http/1.1' | 'h2' | undefined;
-  readonly tls: TlsClient | undefined;
+  /** Called for each TLS connection. */
+  readonly tlsOptions: () => ConnectionOptions;
   readonly localAddressFor: ((backendHost: string) => string | undefined) | undefined;
   readonly clock: Clock;
 }
@@ -18,7 +18,6 @@ export interface DialerOptions {
 export class Dialer {
   readonly #options: DialerOptions;
   readonly #sockets = new Set<Socket>();
-  #tlsOptions: ConnectionOptions | undefined;
 
   constructor(options: DialerOptions) {
     this.#options = options;
@@ -63,7 +62,7 @@ export class Dialer {
   }
 
   #open(serverName: string): Socket {
-    const { address, alpn, tls, localAddressFor } = this.#options;
+    const { address, alpn, tlsOptions, localAddressFor } = this.#options;
     const colon = address.lastIndexOf(':');
     const host = address.slice(0, colon).replaceAll(/[[\]]/gu, '');
     const localAddress = localAddressFor?.(host);
@@ -73,7 +72,6 @@ export class Dialer {
       ...(localAddress === undefined ? {} : { localAddress }),
     };
     if (alpn === undefined) return connect(target);
-    this.#tlsOptions ??= connectionOptionsOf(tls);
-    return connectTls({ ...target, servername: serverName, ALPNProtocols: [alpn], ...this.#tlsOptions });
+    return connectTls({ ...target, servername: serverName, ALPNProtocols: [alpn], ...tlsOptions() });
   }
 }

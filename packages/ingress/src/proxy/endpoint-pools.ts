@@ -1,3 +1,4 @@
+import type { ConnectionOptions } from 'node:tls';
 import type { Cancel, Clock } from '@naru/component';
 import type { BackendProtocol } from '../plan/model/route.ts';
 import type { Pool } from './backend.ts';
@@ -5,7 +6,7 @@ import { Dialer } from './dialer.ts';
 import { Http1Pool } from './http1-pool.ts';
 import { Http2Endpoint } from './http2-endpoint.ts';
 import { ENDPOINT_REQUESTS_MAX } from './limits.ts';
-import type { TlsClient } from './tls-client.ts';
+import { connectionOptionsOf, unverifiedClient, type TlsClient } from './tls-client.ts';
 
 /** How often idle connections and empty pools are removed. */
 const SWEEP_INTERVAL_MS = 2000;
@@ -34,6 +35,8 @@ export class EndpointPools implements AsyncDisposable {
     h2c: new Map(),
     h2: new Map(),
   };
+  /** Loading CAs is slow, so the pools of a client share its options. */
+  readonly #tlsOptions = new WeakMap<TlsClient, ConnectionOptions>();
   #cancel: Cancel;
 
   constructor(options: EndpointPoolsOptions) {
@@ -49,7 +52,8 @@ export class EndpointPools implements AsyncDisposable {
     let pool = this.#pools[protocol].get(key);
     if (pool === undefined) {
       const { clock, localAddressFor } = this.#options;
-      const dialer = new Dialer({ address, alpn: alpnOf[protocol], tls, localAddressFor, clock });
+      const tlsOptions = (): ConnectionOptions => this.#tlsOptionsOf(tls ?? unverifiedClient);
+      const dialer = new Dialer({ address, alpn: alpnOf[protocol], tlsOptions, localAddressFor, clock });
       pool = protocol === 'h2c' || protocol === 'h2' ? new Http2Endpoint(dialer, clock) : new Http1Pool(dialer, clock);
       this.#pools[protocol].set(key, pool);
     }
@@ -59,6 +63,12 @@ export class EndpointPools implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#cancel();
     for (const pools of Object.values(this.#pools)) for (const pool of pools.values()) pool.destroy();
+  }
+
+  #tlsOptionsOf(tls: TlsClient): ConnectionOptions {
+    const options = this.#tlsOptions.get(tls) ?? connectionOptionsOf(tls);
+    this.#tlsOptions.set(tls, options);
+    return options;
   }
 
   #sweepLater(): Cancel {

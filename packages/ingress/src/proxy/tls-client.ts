@@ -12,6 +12,9 @@ export interface TlsClient extends Omit<BackendTls, 'sources'> {
   readonly id: string;
 }
 
+/** For routes without TLS settings. */
+export const unverifiedClient: TlsClient = { id: '', material: {}, verification: undefined, serverName: undefined };
+
 /** A backend that must be verified is reached with TLS, whatever its Service or Ingress says. */
 export function protocolWith(tls: TlsClient | undefined, protocol: BackendProtocol): BackendProtocol {
   if (tls?.verification === undefined) return protocol;
@@ -19,8 +22,7 @@ export function protocolWith(tls: TlsClient | undefined, protocol: BackendProtoc
 }
 
 /** Without a verification, any certificate is accepted. @throws Error if OpenSSL knows none of the ciphers */
-export function connectionOptionsOf(tls: TlsClient | undefined): ConnectionOptions {
-  if (tls === undefined) return { secureContext: createSecureContext(), rejectUnauthorized: false };
+export function connectionOptionsOf(tls: TlsClient): ConnectionOptions {
   const { material, verification, serverName, minVersion, maxVersion, ciphers } = tls;
   const ca =
     material.ca ?? (verification === undefined ? [] : [...getCACertificates(), ...getCACertificates('system')]);
