@@ -65,6 +65,8 @@ Arguments and flags may come in any order. A flag is written \`--name value\` or
 | \`duration\` | A Go duration, such as \`300ms\` or \`1m30s\`; a bare number is milliseconds                             |
 | \`list\`     | Comma-separated values, each of which may be in double quotes; repeating the flag adds to the list   |
 
+A configuration, certificate or key file that a flag names may be in UTF-8, or in UTF-16 with a byte-order mark, and may have up to 4 MiB.
+
 ## Compose variables
 
 With [Docker Compose](../guides/compose.md), these variables take the place of flags of \`naru up\`:

@@ -11,9 +11,8 @@ export interface DockerConfigEntry {
 /** Splits a Docker config key, such as `https://index.docker.io/v1/` or `*.example.com:5000/team`, into host and path. An API version is not part of the path. */
 export function parseRegistryKey(key: string): { readonly host: string; readonly path: string } {
   const [host = '', ...path] = key.replace(/^https?:\/\//u, '').split('/');
-  if (host === 'index.docker.io' || host === 'registry-1.docker.io') return { host: DEFAULT_REGISTRY, path: '' };
   return {
-    host,
+    host: host === 'index.docker.io' || host === 'registry-1.docker.io' ? DEFAULT_REGISTRY : host,
     path: path
       .join('/')
       .replace(/^v[12](?:\/|$)/u, '')

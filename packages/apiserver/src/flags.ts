@@ -1,5 +1,5 @@
 /** The flags of kube-apiserver, by upstream's names, and their conversion to the server's options. */
-import { access, constants, readFile } from 'node:fs/promises';
+import { access, constants } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import {
   changedFlags,
@@ -8,6 +8,7 @@ import {
   parseBindAddress,
   parseFeatureGates,
   pemBlocks,
+  readAsciiText,
   readTlsFlags,
   tlsPolicyFlags,
   tlsPolicyOf,
@@ -659,7 +660,7 @@ async function largeObjectsOf(flags: ApiserverFlags): Promise<ApiserverConfig['l
 
 async function readOptional(flag: string, path: string | undefined): Promise<string | undefined> {
   if (path === undefined || path === '') return undefined;
-  return await readFiles(flag, async () => readFile(path, 'utf8'));
+  return await readFiles(flag, async () => readAsciiText(path));
 }
 
 async function readFiles<T>(flag: string, read: () => Promise<T>): Promise<T> {

@@ -1,9 +1,9 @@
-import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import {
   DynamicTls,
   kubeconfigTls,
   readKubeconfig,
+  readText,
   UsageError,
   type Clock,
   type Environment,
@@ -58,7 +58,7 @@ export async function loadKubeconfig(
   let tls: TlsMaterial;
   try {
     tls = await kubeconfigTls(path, config);
-    if (tokenFile !== undefined) await readFile(resolve(dirname(path), tokenFile));
+    if (tokenFile !== undefined) await readText(resolve(dirname(path), tokenFile));
   } catch (error) {
     throw fail((error as Error).message, error);
   }

@@ -1,5 +1,6 @@
 export { kubeconfigTls, newKubeconfig, readKubeconfig } from './configuration/kubeconfig.ts';
 export type { Kubeconfig, KubeconfigContext } from './configuration/kubeconfig.ts';
+export { readAsciiText, readBytes, readText } from './configuration/read-file.ts';
 export { readServerList, ServerList } from './configuration/server-list.ts';
 export { DirectoryInUseError, lockDirectory, type DirectoryLock } from './directory-lock.ts';
 export { syncDirectory, writeAllDurably, writeDurably, writeDurablySync } from './durable-file.ts';

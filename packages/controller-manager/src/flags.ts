@@ -1,5 +1,4 @@
 import type { KeyObject } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import {
   dualStackProblem,
   familyOf,
@@ -25,6 +24,7 @@ import {
   messageOf,
   parseFeatureGates,
   parseServiceAccountKey,
+  readAsciiText,
   readTlsFlags,
   UsageError,
   type Environment,
@@ -362,7 +362,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     terminatedPodGcThreshold: values['terminated-pod-gc-threshold'],
     resourceQuotaSyncPeriodMs: values['resource-quota-sync-period'],
     rootCa: rootCaFile === '' ? undefined : await readTlsFlags(values, { ca: 'root-ca-file' }),
-    serviceAccountKey: await readKey(values['service-account-private-key-file']),
+    serviceAccountKey: readKey(values['service-account-private-key-file']),
     signing: await readSigningOptions(values),
     legacyServiceAccountTokens: parseFeatureGates(values['feature-gates']).get(legacyTokenGate) === false,
   };
@@ -375,10 +375,10 @@ function numberOf(values: Values, flag: 'horizontal-pod-autoscaler-tolerance' | 
   return number;
 }
 
-async function readKey(file: string): Promise<KeyObject | undefined> {
+function readKey(file: string): KeyObject | undefined {
   if (file === '') return undefined;
   try {
-    return parseServiceAccountKey(await readFile(file, 'utf8'));
+    return parseServiceAccountKey(readAsciiText(file));
   } catch (error) {
     throw new UsageError(`--service-account-private-key-file: ${messageOf(error)}`, { cause: error });
   }

@@ -216,6 +216,17 @@ await t.test('a registry key may be a URL of the registry API, and the most spec
   );
 });
 
+await t.test("the OAuth tokens of `docker login` are no credentials for Docker Hub's images", async (t) => {
+  const keys = ['', 'access-token', 'refresh-token'].map((path) => `https://index.docker.io/v1/${path}`);
+  const auths = Object.fromEntries(keys.map((key) => [key, { username: key }]));
+  const data = { '.dockerconfigjson': btoa(JSON.stringify({ auths })) };
+  const secret: Secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 's' }, data };
+  t.same(
+    registryCredentials('me/app:1', [secret]).map(({ auth }) => auth.username),
+    [keys[0]],
+  );
+});
+
 /** The message of the last event of a pull. */
 async function pullEvent(pullImage: (clock: VirtualClock) => Promise<void>): Promise<string> {
   const clock = new VirtualClock();

@@ -1,5 +1,4 @@
-import { readFile } from 'node:fs/promises';
-import { messageOf, parseDuration, UsageError } from '@naru/component';
+import { messageOf, parseDuration, readAsciiText, readBytes, UsageError } from '@naru/component';
 import { isSignMethod, SignedTokens, type SignMethod } from './server/signed-tokens.ts';
 
 /** The parsed value of --auth-token: etcd's simple tokens, or JWTs with their key files. */
@@ -49,8 +48,11 @@ export function parseAuthToken(text: string): AuthTokenFlag {
 export async function readJwtOptions(text: string): Promise<JwtOptions | undefined> {
   const flag = parseAuthToken(text);
   if (flag.type === 'simple') return undefined;
-  const read = async (file: string | undefined): Promise<Buffer | undefined> =>
-    file === undefined ? undefined : await readFile(file);
+  const read = async (file: string | undefined): Promise<Buffer | undefined> => {
+    if (file === undefined) return undefined;
+    // An HMAC key is the file's bytes; the others are PEM.
+    return flag.method.startsWith('HS') ? await readBytes(file) : Buffer.from(readAsciiText(file));
+  };
   try {
     const { method, ttlSeconds } = flag;
     const [publicKey, privateKey] = [await read(flag.publicKeyFile), await read(flag.privateKeyFile)];

@@ -3,6 +3,7 @@ import { parseFlags } from '@naru/component';
 import { parse } from 'smol-toml';
 import { CertificateAuthority } from '#naru/src/pki/certificate-authority.ts';
 import { parseRegistryFlags, registryFlags } from '../src/cli/registry-flags.ts';
+import { containerdConfig } from '../src/host/containerd/containerd-config.ts';
 import { withDropIn } from '../src/host/containerd/containerd-drop-in.ts';
 import { authConfigs, hostsFiles, localRegistry, loopbackPorts } from '../src/host/registries/registry-hosts.ts';
 import { clusterObjects } from '../src/membership/joining/cluster-objects.ts';
@@ -11,7 +12,19 @@ import { optionChanges } from '../src/spec/option-changes.ts';
 import type { RegistryOptions } from '../src/spec/options.ts';
 
 const ca = await CertificateAuthority.create('ca', Date.now());
+const credentials = '{"auths": {"r.example": {"username": "me", "password": "pw"}}}\r\n';
+const hubEntry = (path: string, password: string) => ({
+  [`https://index.docker.io/v1/${path}`]: { auth: btoa(`me:${password}`) },
+});
 const cwd = t.testdir({
+  'login.json': JSON.stringify({
+    auths: { ...hubEntry('', 'pw'), ...hubEntry('access-token', 'access'), ...hubEntry('refresh-token', 'refresh') },
+  }),
+  'plain.json': credentials,
+  'marked.json': `\uFEFF${credentials}`,
+  'utf-16.json': Buffer.from(`\uFEFF${credentials}`, 'utf16le'),
+  'utf-16.pem': Buffer.from(`\uFEFF${ca.pem.cert}`, 'utf16le'),
+  'marked.toml': '\uFEFFversion = 2\r\n',
   'with-key.pem': ca.pem.key + ca.pem.cert,
   'config.json': JSON.stringify({
     auths: {
@@ -46,6 +59,8 @@ await t.test('invalid registry flags are refused with the reason', async (t) => 
     '--registry-credentials=helper.json': /r\.example has no password/u,
     '--registry-credentials=path.json': /use a pull secret/u,
     '--registry-credentials=empty.json': /no entries/u,
+    '--registry-credentials=/dev/zero': /\/dev\/zero is larger than 4 MiB/u,
+    '--registry-ca=r.example=/dev/zero': /larger than 4 MiB/u,
     '--containerd-config=text.txt': /text\.txt: Invalid TOML/u,
     '--containerd-config=v3.toml': /version 2/u,
     '--containerd-config=root.toml': /root cannot be set/u,
@@ -58,6 +73,27 @@ await t.test('invalid registry flags are refused with the reason', async (t) => 
 await t.test('only given flags set options, and an empty value clears one', async (t) => {
   t.strictSame(await optionsOf(), {});
   t.strictSame(await optionsOf('--registry-mirror=', '--containerd-config='), { mirrors: [], containerdConfig: '' });
+});
+
+await t.test('a file with a byte-order mark reads like one without', async (t) => {
+  const expected = await optionsOf('--registry-credentials=plain.json', '--registry-ca=r.example=with-key.pem');
+  for (const file of ['marked.json', 'utf-16.json'])
+    t.same(await optionsOf(`--registry-credentials=${file}`, '--registry-ca=r.example=utf-16.pem'), expected, file);
+  t.same(await optionsOf('--containerd-config=marked.toml'), { containerdConfig: 'version = 2\r\n' });
+});
+
+await t.test(
+  "the OAuth tokens of `docker login` are not saved, and do not replace Docker Hub's password",
+  async (t) => {
+    const { credentials: saved } = await optionsOf('--registry-credentials=login.json');
+    t.same(saved, [{ registry: 'docker.io', username: 'me', password: 'pw', identityToken: '' }]);
+  },
+);
+
+await t.test("a node's containerd has its NRI socket in the node's own directory", async (t) => {
+  const directories = { containerdDir: '/data', runFolder: '/run/own', cniPluginDir: '/cni', hostsDir: '/hosts' };
+  const { plugins } = parse(containerdConfig({ ...directories, hasBuiltInNetwork: true, restrictOomScoreAdj: false }));
+  t.match(plugins, { 'io.containerd.nri.v1.nri': { socket_path: '/run/own/nri/nri.sock' } });
 });
 
 await t.test("a private key in a CA's file is not saved", async (t) => {
@@ -116,8 +152,8 @@ await t.test('each credential goes to its own host, and appears in no message or
     'registry-1.docker.io': { auth: { username: 'me', password: 'p:w' } },
     'mirror.example:5000': { auth: { identitytoken: 'token' } },
   });
-  const credentials = registries.credentials?.map((each) => ({ ...each, password: 'new' })) ?? [];
-  t.same(optionChanges({ registries }, { registries: { credentials } }), [
+  const changed = registries.credentials?.map((each) => ({ ...each, password: 'new' })) ?? [];
+  t.same(optionChanges({ registries }, { registries: { credentials: changed } }), [
     '--registry-credentials: docker.io,mirror.example:5000 -> docker.io,mirror.example:5000',
   ]);
   const objects = clusterObjects({ network: sharedNetwork({ portBase: 6440 }), registries }, '');

@@ -1,6 +1,12 @@
 /** Flags for bootstrap tokens, OpenID Connect and the token authentication webhook. */
-import { readFile } from 'node:fs/promises';
-import { certificatesOf, changedFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import {
+  certificatesOf,
+  changedFlags,
+  readAsciiText,
+  UsageError,
+  type FlagTable,
+  type FlagValues,
+} from '@naru/component';
 import { readReviewWebhookConfig } from '../webhook/review-webhook.ts';
 import { claimMapping } from './claim-mapping.ts';
 import { oidcAlgorithms, type OidcOptions } from './oidc-authenticator.ts';
@@ -123,15 +129,15 @@ async function readOidc(flags: Values): Promise<OidcOptions | undefined> {
     }),
     groupsClaim: groups?.claim,
     signingAlgs,
-    ca: await readCa(flags['oidc-ca-file']),
+    ca: readCa(flags['oidc-ca-file']),
   };
 }
 
 /** An empty file is an error, because the host's CAs would be trusted instead. */
-async function readCa(path: string): Promise<string | undefined> {
+function readCa(path: string): string | undefined {
   if (path === '') return undefined;
   try {
-    const ca = await readFile(path, 'utf8');
+    const ca = readAsciiText(path);
     certificatesOf(ca);
     return ca;
   } catch (error) {

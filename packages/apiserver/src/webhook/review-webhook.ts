@@ -1,5 +1,4 @@
 /** The client for TokenReview and SubjectAccessReview webhooks, which are configured by a kubeconfig file. */
-import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import {
   backoffMs,
@@ -7,6 +6,7 @@ import {
   DynamicTls,
   kubeconfigTls,
   readKubeconfig,
+  readText,
   RenewedConnections,
   timeoutSignal,
   TokenFile,
@@ -47,7 +47,7 @@ export async function readReviewWebhookConfig(flag: string, path: string): Promi
     if (server === undefined || !URL.canParse(server)) throw new Error('the cluster has no valid server URL');
     const { token, tokenFile } = user;
     // Read the token file now, so that a wrong path is reported as a configuration error.
-    if (tokenFile !== undefined) await readFile(resolve(dirname(path), tokenFile));
+    if (tokenFile !== undefined) await readText(resolve(dirname(path), tokenFile));
     const read = async (): Promise<TlsMaterial> => await kubeconfigTls(path, await readKubeconfig(path));
     const tls = new DynamicTls(await read(), read);
     const insecure = cluster['insecure-skip-tls-verify'] === true;

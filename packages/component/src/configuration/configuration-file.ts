@@ -1,10 +1,9 @@
 /** Strict decoding and hot reloading of configuration files, such as those of apiserver.config.k8s.io. */
-import { readFile } from 'node:fs/promises';
 import { UsageError } from '../process/flags.ts';
 import type { Logger } from '../process/logger.ts';
 import { realTime, type Clock } from '../time/clock.ts';
-import { decodeText } from './decode-text.ts';
 import type { NamedSchema } from './json-schema.ts';
+import { readText } from './read-file.ts';
 import { validate } from './validate.ts';
 import { decodeYaml } from './yaml-decoder.ts';
 
@@ -72,16 +71,6 @@ export async function readConfigurationFile(flag: string, path: string): Promise
     return { path, text: await readText(path) };
   } catch (error) {
     throw new UsageError(`--${flag}: ${(error as Error).message}`);
-  }
-}
-
-/** Reads a UTF-8 or UTF-16 text file. @throws Error that names the file. */
-export async function readText(path: string): Promise<string> {
-  const bytes = await readFile(path);
-  try {
-    return decodeText(bytes);
-  } catch (error) {
-    throw new Error(`${path}: ${(error as Error).message}`, { cause: error });
   }
 }
 

@@ -11,12 +11,12 @@ const encodings = [
   { name: 'UTF-16', label: 'utf-16be', mark: Buffer.of(0xfe, 0xff) },
 ] as const;
 
-/** Decodes text and strips its byte-order mark. @throws EncodingError. */
-export function decodeText(bytes: Uint8Array): string {
+/** Decodes text and strips its byte-order mark. @throws EncodingError, unless `fatal` is false. */
+export function decodeText(bytes: Uint8Array, { fatal } = { fatal: true }): string {
   const marked = encodings.find(({ mark }) => mark.equals(bytes.subarray(0, mark.length)));
   const { name, label } = marked ?? encodings[0];
   try {
-    return new TextDecoder(label, { fatal: true }).decode(bytes);
+    return new TextDecoder(label, { fatal }).decode(bytes);
   } catch {
     throw new EncodingError(`invalid ${name}${lineOf(bytes, label)}`);
   }

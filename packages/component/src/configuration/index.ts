@@ -7,7 +7,6 @@ export {
   loadConfigurationFile,
   parseConfiguration,
   readConfigurationFile,
-  readText,
   type ConfigurationFile,
 } from './configuration-file.ts';
 export { parseCsv, type CsvRecord } from './csv.ts';

@@ -1,10 +1,10 @@
 /** Writes kubeconfigs, and reads them as client-go does: unknown fields are ignored, and known fields are type-checked. */
-import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { NamedSchema, ValueOf } from './json-schema.ts';
 import { validate } from './validate.ts';
 import { clusterSchema, contextSchema, userSchema } from './kubeconfig-schema.ts';
 import type { TlsMaterial } from '../pki/tls.ts';
+import { readAsciiText, readBytes } from './read-file.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
 
@@ -64,7 +64,7 @@ export async function readKubeconfig(
   path: string,
   options: { readonly context?: string | undefined } = {},
 ): Promise<KubeconfigContext> {
-  const config = await parse(await readFile(path));
+  const config = await parse(await readBytes(path));
   if (!isEntry(config)) throw new Error('not a kubeconfig');
   const name = options.context ?? config['current-context'];
   if (typeof name !== 'string' || name === '') throw new Error('no current-context is set');
@@ -87,13 +87,13 @@ export async function readKubeconfig(
  * @throws Error if a file is unreadable, or only one of the certificate and the key is given
  */
 export async function kubeconfigTls(path: string, { cluster, user }: KubeconfigContext): Promise<TlsMaterial> {
-  const pem = async (data = '', file = ''): Promise<string | undefined> => {
+  const pem = (data = '', file = ''): string | undefined => {
     if (data !== '') return Buffer.from(data, 'base64').toString();
-    return file === '' ? undefined : await readFile(resolve(dirname(path), file), 'utf8');
+    return file === '' ? undefined : readAsciiText(resolve(dirname(path), file));
   };
-  const ca = await pem(cluster['certificate-authority-data'], cluster['certificate-authority']);
-  const cert = await pem(user['client-certificate-data'], user['client-certificate']);
-  const key = await pem(user['client-key-data'], user['client-key']);
+  const ca = pem(cluster['certificate-authority-data'], cluster['certificate-authority']);
+  const cert = pem(user['client-certificate-data'], user['client-certificate']);
+  const key = pem(user['client-key-data'], user['client-key']);
   if ((cert === undefined) !== (key === undefined))
     throw new Error('a client certificate and a client key must be given together');
   return {

@@ -1,14 +1,14 @@
 /** A file that lists the replicas of a server, one URL per line. It may appear, change and disappear while a process runs. */
-import { readFile } from 'node:fs/promises';
 import type { Logger } from '../process/logger.ts';
 import { realTime, type Clock } from '../time/clock.ts';
+import { readText } from './read-file.ts';
 
 /** How often the file is checked for changes. */
 const POLL_INTERVAL_MS = 2000;
 
 /** Returns the distinct origins in the file's order; undefined if there is no file. @throws Error if it is unreadable or invalid */
 export async function readServerList(path: string): Promise<readonly string[] | undefined> {
-  const text = await readFile(path, 'utf8').catch((error: unknown) => {
+  const text = await readText(path).catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
   });
   if (text === undefined) return undefined;

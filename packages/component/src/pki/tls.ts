@@ -1,9 +1,9 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createSecureContext, getCACertificates, setDefaultCACertificates } from 'node:tls';
-import { readFileSync } from 'node:fs';
 import { messageOf } from '../message-of.ts';
 import { keyTypeOf, parsePrivateKey } from './keys.ts';
+import { readAsciiText } from '../configuration/read-file.ts';
 
 /** Paths of PEM files, as given by flags. */
 export interface TlsFiles {
@@ -92,10 +92,10 @@ export async function readTlsFiles(files: TlsFiles): Promise<TlsMaterial> {
   return tls;
 }
 
-/** For callers that poll, and reject a mismatched pair themselves. An asynchronous read would wake two threads four times for each file. */
+/** For callers that poll, and reject a mismatched pair themselves. */
 export async function readTlsFilesOnce(files: TlsFiles): Promise<TlsMaterial> {
   const [ca, cert, key] = [files.ca, files.cert, files.key].map((path) =>
-    path === undefined || path === '' ? undefined : readFileSync(path, 'utf8'),
+    path === undefined || path === '' ? undefined : readAsciiText(path),
   );
   return {
     ...(ca === undefined ? {} : { ca }),

@@ -1,5 +1,5 @@
-import { readFile } from 'node:fs/promises';
 import type { Clock } from '../time/clock.ts';
+import { readText } from '../configuration/read-file.ts';
 
 /** How long a token is cached before the file is read again, as in client-go. */
 const REREAD_MS = 60_000;
@@ -21,7 +21,7 @@ export class TokenFile {
     const nowMs = this.#clock.monotonic();
     if (this.#token !== undefined && nowMs < this.#readMs + REREAD_MS) return this.#token;
     try {
-      const token = (await readFile(this.#path, 'utf8')).trim();
+      const token = (await readText(this.#path)).trim();
       if (token === '') throw new Error(`${this.#path} contains no token`);
       this.#token = token;
       this.#readMs = nowMs;

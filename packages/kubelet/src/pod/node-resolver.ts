@@ -1,5 +1,5 @@
 import { familyOf } from '@naru/api';
-import { readOrEmpty } from '@naru/node';
+import { readAsciiText } from '@naru/component';
 import { parseResolvConf } from '../plan/pod-network.ts';
 import type { DNSConfig } from '../runtime-service.ts';
 
@@ -7,6 +7,14 @@ const HOST_RESOLV_CONF = '/etc/resolv.conf';
 const SYSTEMD_STUB = '127.0.0.53';
 /** Lists the servers to which systemd-resolved's stub forwards. */
 const SYSTEMD_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
+
+function readIfPresent(path: string): string {
+  try {
+    return readAsciiText(path);
+  } catch {
+    return '';
+  }
+}
 
 const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
 
@@ -17,7 +25,7 @@ const isLoopback = (address: string): boolean => address.startsWith('127.') || a
  */
 export function nodeResolver(
   options: { readonly resolvConf: string; readonly clusterDNS: readonly string[]; readonly hostNetwork: boolean },
-  read: (path: string) => string = readOrEmpty,
+  read: (path: string) => string = readIfPresent,
 ): DNSConfig {
   const { resolvConf, clusterDNS, hostNetwork } = options;
   const load = (path: string): DNSConfig => {

@@ -1,12 +1,11 @@
 /** The files that a cluster's options name, such as the encryption provider configuration. */
-import { readFile, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { relative, resolve } from 'node:path';
+import { readBytes } from '@naru/component';
 import { entryOf, layouts, type Entry } from '../spec/data-dir-layout.ts';
 import { ENCRYPTION_FLAG, parseConfigurationSetting, parsePathSetting } from '../spec/extra-config.ts';
 import type { ClusterOptions } from '../spec/options.ts';
 import type { NamedFile } from './backup-archive.ts';
-
-const FILE_BYTES_MAX = 4 << 20;
 
 /** Whether naru writes the file itself at each start. */
 function isGenerated(dataDir: string, path: string): boolean {
@@ -28,10 +27,7 @@ function namedPaths({ dataDir, etcd, extraConfig = [] }: ClusterOptions): readon
 
 /** Undefined for a directory or a device. */
 async function readRegularFile(file: string): Promise<Buffer | undefined> {
-  const found = await stat(file);
-  if (!found.isFile()) return undefined;
-  if (found.size > FILE_BYTES_MAX) throw new Error(`${file} is larger than ${FILE_BYTES_MAX >> 20} MiB`);
-  return await readFile(file);
+  return (await stat(file)).isFile() ? await readBytes(file) : undefined;
 }
 
 /**

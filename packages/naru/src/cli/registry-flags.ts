@@ -1,9 +1,8 @@
 /** The flags that configure how the nodes' containerd reaches registries. */
 import { X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { parseDockerConfig, parseRegistryKey, type DockerConfigEntry } from '@naru/api';
-import { messageOf, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { messageOf, readAsciiText, readText, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { parseDropIn } from '../host/containerd/containerd-drop-in.ts';
 import type { RegistryCredential, RegistryOptions } from '../spec/options.ts';
 
@@ -56,9 +55,11 @@ function parseInsecure(value: string): string {
 }
 
 async function readFlagFile(flag: RegistryFlag, value: string, path: string): Promise<string> {
-  return await readFile(path, 'utf8').catch((error: Error) => {
-    throw invalid(flag, value, error.message);
-  });
+  try {
+    return flag === 'registry-ca' ? readAsciiText(path) : await readText(path);
+  } catch (error) {
+    throw invalid(flag, value, messageOf(error));
+  }
 }
 
 async function readCa(value: string, cwd: string): Promise<NonNullable<RegistryOptions['cas']>[number]> {
@@ -74,6 +75,10 @@ async function readCa(value: string, cwd: string): Promise<NonNullable<RegistryO
   }
 }
 
+/** `docker login` keeps its own OAuth tokens in two entries below Docker Hub's. They are no passwords for the registry. */
+const isLoginToken = ({ key }: DockerConfigEntry): boolean =>
+  /^https:\/\/index\.docker\.io\/v1\/(?:access|refresh)-token$/u.test(key);
+
 function toCredential({ key, auth: { username, password, identityToken } }: DockerConfigEntry): RegistryCredential {
   const { host, path } = parseRegistryKey(key);
   // The key of a malformed entry may be a URL with a password.
@@ -88,7 +93,9 @@ async function readCredentials(file: string, cwd: string): Promise<readonly Regi
   if (file === '') return [];
   const text = await readFlagFile('registry-credentials', file, resolve(cwd, file));
   try {
-    const credentials = parseDockerConfig(text, 'the file').map(toCredential);
+    const credentials = parseDockerConfig(text, 'the file')
+      .filter((each) => !isLoginToken(each))
+      .map(toCredential);
     if (credentials.length === 0) throw new Error('the file has no entries in auths');
     return credentials;
   } catch (error) {

@@ -1,6 +1,5 @@
 /** The HTTP client for one extender, using upstream's extender/v1 protocol. */
-import { readFile } from 'node:fs/promises';
-import { checkTls, clientTlsOptions, timeoutSignal, type TlsMaterial } from '@naru/component';
+import { checkTls, clientTlsOptions, readAsciiText, timeoutSignal, type TlsMaterial } from '@naru/component';
 import { initAndRegularContainers, type Binding, type Node, type Pod, type Stored } from '@naru/api';
 import { lenientAgent } from '@naru/component/lenient-agent';
 import { request, type Agent } from 'undici';
@@ -168,15 +167,11 @@ function field(answer: object, name: string): unknown {
 
 /** Reads an extender's CA bundle, client certificate and key. @throws Error if they are unreadable or invalid */
 export async function readExtenderTls({ tls }: ExtenderConfig): Promise<TlsMaterial> {
-  const pem = async (data = '', file = ''): Promise<string | undefined> => {
+  const pem = (data = '', file = ''): string | undefined => {
     if (data !== '') return Buffer.from(data, 'base64').toString();
-    return file === '' ? undefined : await readFile(file, 'utf8');
+    return file === '' ? undefined : readAsciiText(file);
   };
-  const [ca, cert, key] = [
-    await pem(tls.caData, tls.caFile),
-    await pem(tls.certData, tls.certFile),
-    await pem(tls.keyData, tls.keyFile),
-  ];
+  const [ca, cert, key] = [pem(tls.caData, tls.caFile), pem(tls.certData, tls.certFile), pem(tls.keyData, tls.keyFile)];
   const material = {
     ...(ca === undefined ? {} : { ca }),
     ...(cert === undefined || key === undefined ? {} : { cert, key }),

@@ -1,7 +1,6 @@
 /** The flags of `naru up` that name files on the host, which the cluster's container cannot see. */
-import { readFile } from 'node:fs/promises';
 import { posix, resolve } from 'node:path';
-import { UsageError, type Flag } from '@naru/component';
+import { readBytes, UsageError, type Flag } from '@naru/component';
 import { tar } from '../../host/images/oci-archive.ts';
 import { parsePathSetting } from '../../spec/extra-config.ts';
 import { VOLUME_DIR } from './container-spec.ts';
@@ -30,7 +29,7 @@ export async function collectHostFiles(given: readonly Flag[], cwd: string): Pro
   const copies: { readonly name: string; readonly data: Buffer; readonly mode: number }[] = [];
   const copy = async (flag: string, file: string): Promise<string> => {
     if (file === '') return file;
-    const data = await readFile(resolve(cwd, file)).catch((cause: Error) => {
+    const data = await readBytes(resolve(cwd, file)).catch((cause: Error) => {
       throw new UsageError(`--${flag}: ${cause.message}`, { cause });
     });
     const name = `${COPIES_DIR}/${flag}-${copies.length + 1}`;

@@ -52,6 +52,8 @@ disabled_plugins = [
 ]
 [grpc]
   address = ${quote(containerdSocket(runFolder))}
+[plugins."io.containerd.nri.v1.nri"]
+  socket_path = ${quote(join(runFolder, 'nri', 'nri.sock'))}
 [${cri}]
   sandbox_image = ${quote(pauseImageName)}
   stream_server_address = "127.0.0.1"

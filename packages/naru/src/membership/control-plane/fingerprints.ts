@@ -2,6 +2,7 @@
 import { createHmac } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { readText } from '@naru/component';
 import { keyFiles } from '../../backups/cluster-keys.ts';
 import type { MachineReport } from '../../spec/agreement.ts';
 import type { EncryptionKeys } from '../../spec/encryption-keys.ts';
@@ -39,7 +40,7 @@ export async function readEncryptionKeys(topology: Topology): Promise<Encryption
   const path = apiserverFlag(topology, ENCRYPTION_FLAG);
   if (path === undefined) return [];
   const { encryptionKeysOf } = await import('@naru/embedded/stored-data');
-  return await readFile(resolve(topology.options.dataDir, path), 'utf8')
+  return await readText(resolve(topology.options.dataDir, path))
     .then(encryptionKeysOf)
     .catch(() => undefined);
 }
