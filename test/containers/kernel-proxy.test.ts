@@ -16,6 +16,7 @@ const clusterIP = '10.96.0.7';
 const NODE_PORT = 30_080;
 
 const { node, client, pod1, pod2 } = await startNodeNetwork(t);
+await node.do({ do: 'serve', name: 'node', port: 8080 });
 const startProxy = async (mode: ProxyMode): Promise<string> =>
   await node.do({ do: 'proxy', mode, nodeName: 'node-1', nodeIP, clusterCIDR: '10.244.0.0/16', program });
 
@@ -57,8 +58,10 @@ async function apply(
   await node.do({ do: 'apply', service, slices: endpoints.length === 0 ? [] : [slice] });
 }
 
-const put = async (resource: 'pods' | 'namespaces' | 'networkPolicies', object: KubeObject): Promise<unknown> =>
-  await node.do({ do: 'put', resource, object });
+const put = async (
+  resource: 'pods' | 'namespaces' | 'networkPolicies' | 'endpointSlices',
+  object: KubeObject,
+): Promise<unknown> => await node.do({ do: 'put', resource, object });
 const pod = (name: string, namespace: string, { address, nodeName }: typeof local): Pod => ({
   apiVersion: 'v1',
   kind: 'Pod',
@@ -231,6 +234,40 @@ for (const mode of modes) {
       await put('networkPolicies', policyOf({ policyTypes: ['Egress'], egress: [{}] }));
       await answers(async () => await pod1.ask(clusterIP), 'two 10.244.1.2');
     });
+
+  if (isOurs)
+    await t.test(
+      `${mode}: a pod's own node is subject to its egress rules, and its components to its ingress rules`,
+      async () => {
+        // The node's ingress controller dials pods from this address, which is the source for pod1's network.
+        const own = '10.244.1.1';
+        const component = (labels: Record<string, string>): EndpointSlice => ({
+          apiVersion: 'discovery.k8s.io/v1',
+          kind: 'EndpointSlice',
+          metadata: { name: 'component', namespace: 'kube-system', labels },
+          addressType: 'IPv4',
+          endpoints: [{ addresses: [own] }],
+        });
+        await apply({}, [local]);
+        await put('networkPolicies', policyOf({ policyTypes: ['Ingress', 'Egress'] }));
+        await answers(async () => await pod1.ask(own, 8080), 'silence');
+        await answers(async () => await node.ask(local.address, 8080), `one ${own}`);
+        await put('endpointSlices', component({ 'naru.dev/network-policy-peer': 'true' }));
+        await answers(async () => await node.ask(local.address, 8080), 'silence');
+        await answers(async () => await node.ask(clusterIP), `one ${own}`);
+        const peers = [{ namespaceSelector: {} }];
+        const egress = [{ to: peers, ports: [{ port: 8080 }] }];
+        await put(
+          'networkPolicies',
+          policyOf({ policyTypes: ['Ingress', 'Egress'], ingress: [{ from: peers }], egress }),
+        );
+        await answers(async () => await node.ask(local.address, 8080), `one ${own}`);
+        await answers(async () => await pod1.ask(own, 8080), `node ${local.address}`);
+        await put('endpointSlices', component({}));
+        await put('networkPolicies', policyOf({ policyTypes: ['Egress'], egress: [{}] }));
+        await answers(async () => await pod1.ask(nodeIP, 8080), `node ${local.address}`);
+      },
+    );
 }
 
 if (modes.includes('ipvs'))

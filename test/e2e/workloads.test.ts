@@ -40,6 +40,15 @@ await t.test('the pods of a Deployment answer on the NodePort and the cluster IP
   await everyPodAnswers(`http://${spec?.clusterIP}:${port}/`, pods);
 });
 
+await t.test('kubectl and `naru status` warn that process nodes do not enforce a NetworkPolicy', async (t) => {
+  const warning = /^warning: NetworkPolicies are not enforced on node-1 and .*process runtime/imu;
+  const policy = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy', metadata: { name: 'deny' }, spec: {} };
+  t.notMatch((await cluster.naruResult('status')).stderr, warning);
+  t.match((await cluster.kubectlResult(['create', '-f', '-'], { input: JSON.stringify(policy) })).stderr, warning);
+  t.match((await cluster.naruResult('status')).stderr, warning);
+  await cluster.kubectl('delete', 'networkpolicy', 'deny');
+});
+
 await t.test("the Ingress guide's manifest routes by host and path", async (t) => {
   const manifest = await codeOf('docs/guides/ingress.md', 'yaml');
   const base = `http://127.0.0.1:${cluster.portBase + portOffsets.ingressHttp}`;

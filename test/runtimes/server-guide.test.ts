@@ -149,6 +149,54 @@ await t.test('Run a server', async (t) => {
     t.equal(await eventually(fetch, patient), 'Hello\n');
   });
 
+  await t.test('cluster-dns answers the machines of the cluster, and no other', async (t) => {
+    await type('sudo ufw allow 6446');
+    const ask = `const resolver = new (require('dns').Resolver)({ timeout: 2000, tries: 1 });
+      resolver.setServers(['${server}:6446']);
+      resolver.resolve4('site.default.svc.cluster.local', (error) => console.log(error?.code ?? 'answered'))`;
+    const answerOn = async (name: string): Promise<string> => await machines.within(name, process.execPath, '-e', ask);
+    t.same(await Promise.all(['server', 'worker', 'laptop'].map(answerOn)), ['answered\n', 'answered\n', 'ETIMEOUT\n']);
+  });
+
+  await t.test(
+    'NetworkPolicies select the ingress and cluster-dns as pods, although they run on the node',
+    async (t) => {
+      const policy = (name: string, spec: object): object => ({
+        apiVersion: 'networking.k8s.io/v1',
+        kind: 'NetworkPolicy',
+        metadata: { name },
+        spec,
+      });
+      const namespaceSelector = { matchLabels: { 'kubernetes.io/metadata.name': 'kube-system' } };
+      const peers = (matchLabels: object) => [{ namespaceSelector, podSelector: { matchLabels } }];
+      const succeeds = async (work: Promise<string>): Promise<boolean> =>
+        await work.then(
+          () => true,
+          () => false,
+        );
+      const resolves = async (pod: string): Promise<boolean> =>
+        await succeeds(type(`kubectl exec ${pod} -- timeout 2 nslookup -type=a site.default.svc.cluster.local`));
+      const serves = async (): Promise<boolean> =>
+        await succeeds(curl('--insecure', '--resolve', `site.example.com:443:${server}`, 'https://site.example.com/'));
+      const reaches = async (expected: boolean): Promise<void> =>
+        await eventually(async () => {
+          assert.deepEqual(await Promise.all([serves(), resolves('port'), resolves('remote')]), [
+            expected,
+            expected,
+            expected,
+          ]);
+        }, patient);
+      await reaches(true);
+      await apply(policy('nothing', { podSelector: {}, policyTypes: ['Ingress', 'Egress'] }));
+      await t.resolves(reaches(false));
+      const ingress = [{ from: peers({ 'app.kubernetes.io/name': 'naru-ingress' }) }];
+      const egress = [{ to: peers({ 'k8s-app': 'kube-dns' }), ports: [{ protocol: 'UDP', port: 53 }] }];
+      await apply(policy('usual', { podSelector: {}, ingress, egress }));
+      await t.resolves(reaches(true));
+      await type('kubectl delete networkpolicies --all');
+    },
+  );
+
   await t.test('a backup names the claim whose data is on the worker', async (t) => {
     const metadata = { name: 'orders' };
     const container = {

@@ -12,6 +12,8 @@ const PORT_TRIES_MAX = 10;
 
 interface DnsServerOptions {
   readonly resolve: (message: Buffer, protocol: Protocol, reply: (answer: Buffer) => void) => void;
+  /** Whether to serve a client. Others get no response, which could be reflected at a forged address. Default: all. */
+  readonly admits?: ((address: string) => boolean) | undefined;
   /** Sets SO_REUSEPORT, unless the port is 0. */
   readonly reusePort?: boolean;
   readonly logger: Logger;
@@ -92,6 +94,7 @@ export class DnsServer implements AsyncDisposable {
     this.#udp = socket;
     socket.on('error', (error) => this.#options.logger.warn({ err: error }, 'socket error'));
     socket.on('message', (message, client) => {
+      if (this.#options.admits?.(client.address) === false) return;
       if (this.#received.push({ message, client }) === 1) setImmediate(() => this.#answerDatagrams());
     });
     return socket.address().port;
@@ -127,6 +130,7 @@ export class DnsServer implements AsyncDisposable {
   }
 
   #serve(socket: Socket): void {
+    if (this.#options.admits?.(socket.remoteAddress ?? '') === false) return void socket.destroy();
     this.#connections.add(socket);
     socket.on('close', () => this.#connections.delete(socket));
     socket.on('error', () => socket.destroy());

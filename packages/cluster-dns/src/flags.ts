@@ -1,13 +1,13 @@
 import { lookup } from 'node:dns/promises';
-import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import { formatIp, parseIp } from '@naru/api';
+import { formatIp, parseCidr, parseIp, type Cidr } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import {
   invalidArgument,
   messageOf,
   parseBindAddress,
   parseHostPort,
+  readAsciiText,
   UsageError,
   type Environment,
   type FlagTable,
@@ -29,6 +29,11 @@ export const flags = {
     min: 0,
     max: 65_535,
     description: 'Port to listen on; 0 picks a free port.',
+  },
+  'allowed-clients': {
+    type: 'list',
+    description:
+      "CIDRs to answer, besides the Nodes' addresses. Other clients get no response. If unset, all are answered.",
   },
   'cluster-domain': { type: 'string', default: 'cluster.local', description: 'DNS domain of the cluster.' },
   ttl: {
@@ -84,11 +89,17 @@ function parseAddress(flag: string, text: string): string {
   return formatIp(ip);
 }
 
+function parseClients(text: string): Cidr {
+  const cidr = parseCidr(text);
+  if (cidr === undefined) throw invalidArgument('allowed-clients', text, 'must be a CIDR');
+  return cidr;
+}
+
 /** Reads the nameservers of a resolv.conf file. */
 function readServers(file: string): readonly HostPort[] {
   let text: string;
   try {
-    text = readFileSync(file, 'utf8');
+    text = readAsciiText(file);
   } catch (error) {
     throw invalidArgument('forward', file, messageOf(error));
   }
@@ -205,6 +216,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   const hosts = await resolveHosts(values.hosts ?? [], nameKey(domain), environment);
   return {
     addresses,
+    allowedClients: values['allowed-clients']?.length ? values['allowed-clients'].map(parseClients) : undefined,
     service: parseService(values['cluster-ip'], values['advertise-address'] ?? addresses[0]?.host),
     zone: { domain, ttl: Math.ceil(values.ttl / 1000), hosts },
     ...forwardOptions(values.forward ?? [], environment),

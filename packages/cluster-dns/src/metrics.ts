@@ -51,6 +51,7 @@ export class DnsMetrics {
   readonly #zones = new Map<string, ZoneStats>();
   readonly #cacheHits: CacheCounts = { success: 0, denial: 0 };
   #cacheMisses = 0;
+  #dropped = 0;
 
   constructor(registry: Registry) {
     this.#registry = registry;
@@ -87,6 +88,11 @@ export class DnsMetrics {
     histogram('coredns_dns_response_size_bytes', 'Size of DNS responses.', () =>
       byProtocol().map(([labels, { responseSizes }]) => [labels, responseSizes]),
     );
+    counter(
+      'coredns_acl_dropped_requests_total',
+      'Number of datagrams and connections from clients that are not allowed.',
+      () => [[{}, this.#dropped]],
+    );
     const hits = this.#cacheHits;
     counter('coredns_cache_requests_total', 'Number of lookups in the cache of forwarded responses.', () => [
       [{}, hits.success + hits.denial + this.#cacheMisses],
@@ -100,6 +106,10 @@ export class DnsMetrics {
   reportCacheEntries(counts: () => CacheCounts): void {
     const help = 'Number of entries in the cache of forwarded responses.';
     registerPlainValues(this.#registry, { name: 'coredns_cache_entries', type: 'gauge', help }, () => byType(counts()));
+  }
+
+  dropped(): void {
+    this.#dropped++;
   }
 
   cacheLookup(hit: keyof CacheCounts | undefined): void {

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { addonNames, type Service } from '@naru/api';
+import { addonNames, type Cidr, type Service } from '@naru/api';
 import {
   InstanceRegistry,
   newInstanceSlice,
@@ -19,6 +19,7 @@ import {
   type HostPort,
 } from '@naru/component';
 import { Registry } from 'prom-client';
+import { allowedClients } from './allowed-clients.ts';
 import { ClusterCache } from './cluster-cache.ts';
 import { DnsServer } from './dns-server.ts';
 import { Forwarder } from './forwarder.ts';
@@ -38,6 +39,8 @@ export interface DnsOptions {
   readonly zone: ZoneOptions;
   /** Addresses to serve UDP and TCP on; port 0 picks a free port. */
   readonly addresses: readonly HostPort[];
+  /** If set, only these ranges and the Nodes' addresses are served. */
+  readonly allowedClients?: readonly Cidr[] | undefined;
   /** Upstream resolvers for names outside the cluster. If empty, such queries are refused. */
   readonly forward: readonly HostPort[];
   /** Returns the current value of `forward`, if that comes from a file that may change. */
@@ -79,20 +82,27 @@ export async function start(options: DnsOptions, environment: Environment): Prom
   const stubDomains = new Map(
     Array.from(options.stubDomains ?? [], ([domain, servers]) => [domain, new Forwarder(servers)]),
   );
+  const metrics = new DnsMetrics(registry);
   const resolver = new Resolver({
     view,
     zone,
     forwarder,
     stubDomains,
     cacheTtl: options.cacheTtl,
-    metrics: new DnsMetrics(registry),
+    metrics,
     clock,
     logger,
   });
   const resolve = resolver.resolve.bind(resolver);
+  const isAllowed = options.allowedClients && allowedClients(options.allowedClients, informers);
+  const admits = (address: string): boolean => {
+    if (isAllowed?.(address) !== false) return true;
+    metrics.dropped();
+    return false;
+  };
   const servers = addresses.map((address) => ({
     address,
-    server: cleanup.use(new DnsServer({ resolve, reusePort, logger })),
+    server: cleanup.use(new DnsServer({ resolve, admits, reusePort, logger })),
   }));
   const ports: number[] = [];
   const publish = ({ address, clusterIP }: NonNullable<DnsOptions['service']>) => {

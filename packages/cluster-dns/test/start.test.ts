@@ -1,12 +1,16 @@
 import { Resolver } from 'node:dns/promises';
-import { services } from '@naru/api';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { nodes, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger } from '@naru/component';
-import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
+import { eventually, FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
+import { writeFrame } from '../src/frames.ts';
 import { start, startDns } from '../src/index.ts';
+import { newQuery } from './exchange.ts';
 
 const api = new FakeApiServer();
 const client = new RestClient(api.access);
@@ -51,6 +55,33 @@ await t.test('the names of --hosts are answered without an upstream resolver', a
   await t.rejects(resolver.resolve4('other.test'), { code: 'EREFUSED' });
   for (const invalid of ['a.test', 'a.test=', 'a.test=1.2.3', 'a.test=b c', 'a.cluster.local=192.0.2.7'])
     await t.rejects(withHosts(invalid), { name: 'UsageError' }, invalid);
+});
+
+await t.test("with --allowed-clients, only those ranges and the Nodes' addresses get a response", async (t) => {
+  const parse = async (clients: string) =>
+    await toOptions(
+      parseFlags(flags, [...argv, '--hosts=a.test=192.0.2.7', `--allowed-clients=${clients}`]),
+      testEnvironment(),
+    );
+  const { zone, allowedClients } = await parse('127.0.1.0/24');
+  await using running = await start({ ...options, zone, allowedClients, service: undefined }, testEnvironment());
+  const [port = 0] = running.ports;
+  const askFrom = async (address: string, timeout = 10_000): Promise<readonly string[]> => {
+    const resolver = new Resolver({ timeout, tries: 1 });
+    resolver.setServers([`127.0.0.1:${port}`]);
+    resolver.setLocalAddress(address);
+    return await resolver.resolve4('a.test');
+  };
+  t.same(await askFrom('127.0.1.9'), ['192.0.2.7']);
+  await t.rejects(askFrom('127.0.2.9', 100), { code: 'ETIMEOUT' });
+  const socket = connect({ host: '127.0.0.1', port, localAddress: '127.0.2.9' });
+  writeFrame(socket, newQuery('a.test'));
+  await once(socket.resume(), 'close').catch(() => undefined);
+  t.equal(socket.bytesRead, 0, 'a TCP connection is closed');
+  const status = { addresses: [{ type: 'InternalIP', address: '127.0.2.9' }] };
+  await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'worker' }, status });
+  t.same(await eventually(async () => await askFrom('127.0.2.9', 100)), ['192.0.2.7']);
+  await t.rejects(parse('127.0.1.0'), { name: 'UsageError', message: /must be a CIDR/u });
 });
 
 await t.test('the deprecated startDns takes the logger in its options', async (t) => {

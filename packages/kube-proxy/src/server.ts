@@ -211,7 +211,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
   } else {
     // Rules that are no longer updated would cut off every new pod.
     if (!wantsPolicies && kind !== 'userspace') await new Nft().removePolicies().catch(() => undefined);
-    if (stateFile !== undefined) await writeNetworkPolicyState(stateFile, { enforces: false });
+    if (stateFile !== undefined) await writeNetworkPolicyState(stateFile, { enforces: false, obstacle });
   }
   if (obstacle !== undefined) {
     logger.warn({ reason: obstacle }, 'network policies are not enforced on this node');

@@ -75,11 +75,40 @@ await t.test('a named port resolves to a sidecar, but not to an ordinary init co
   t.same([allows(outside, a, { dport: 7001 }), allows(outside, a, { dport: 7002 })], [false, true]);
 });
 
-await t.test('queries to a cluster DNS that is not a pod are always allowed', async (t) => {
-  const dns = slice('kube-system', { 'kubernetes.io/service-name': 'kube-dns' }, { protocol: 'UDP', port: 53 });
-  const allows = network([policy({ policyTypes: ['Egress'] })], { endpointSlices: [dns] });
-  t.same([allows(a, outside, { protocol: 'UDP', dport: 53 }), allows(a, outside)], [true, false]);
-});
+await t.test(
+  'a cluster DNS that is not a pod is selected as kube-dns on port 53, and no other port of its host',
+  async (t) => {
+    const kubeDns = { 'k8s-app': 'kube-dns' };
+    const labels = { ...kubeDns, 'kubernetes.io/service-name': 'kube-dns' };
+    const endpointSlices = [slice('kube-system', labels, { name: 'dns', protocol: 'UDP', port: 6446 })];
+    const name = { 'kubernetes.io/metadata.name': 'kube-system' };
+    const namespaces = [
+      { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'kube-system', labels: name } },
+    ] as const;
+    const [namespaceSelector, podSelector] = [{ matchLabels: name }, { matchLabels: kubeDns }];
+    const ports = [{ protocol: 'UDP', port: 53 }];
+    const cases: readonly (readonly [rule: object | undefined, resolves: boolean])[] = [
+      [undefined, false],
+      [{ to: [{ namespaceSelector, podSelector }], ports }, true],
+      [{ to: [{ namespaceSelector: {} }] }, true],
+      [{ ports }, true],
+      [{ ports: [{ protocol: 'UDP', port: 'dns' }] }, true],
+      [{ ports: [{ protocol: 'UDP', port: 1, endPort: 1023 }] }, true],
+      [{ to: [{ ipBlock: { cidr: '0.0.0.0/0' } }], ports }, true],
+      [{ to: [{ ipBlock: { cidr: '0.0.0.0/0', except: ['192.0.2.0/24'] } }], ports }, false],
+      [{ to: [{ podSelector }], ports }, false],
+      [{ to: [{ namespaceSelector, podSelector: { matchLabels: { app: 'other' } } }] }, false],
+      [{ to: [{ namespaceSelector }], ports: [{ protocol: 'TCP', port: 53 }] }, false],
+      [{ to: [{ namespaceSelector }], ports: [{ protocol: 'UDP', port: 54 }] }, false],
+    ];
+    for (const [rule, resolves] of cases) {
+      const policies = [policy({ policyTypes: ['Egress'], egress: rule === undefined ? [] : [rule] })];
+      const allows = network(policies, { endpointSlices, namespaces });
+      const reached = [allows(a, outside, { protocol: 'UDP', dport: 6446 }), allows(a, outside, { dport: 6443 })];
+      t.same(reached, [resolves, false], JSON.stringify(rule));
+    }
+  },
+);
 
 await t.test('a labelled EndpointSlice in kube-system is a peer with its labels and named ports', async (t) => {
   const name = { 'app.kubernetes.io/name': 'naru-ingress' };

@@ -83,14 +83,11 @@ export function accepts(table: PolicyTable, packet: Packet): boolean {
   const matches: readonly (readonly [RegExp, (...groups: string[]) => boolean])[] = [
     [/^(?:ct state \S+|icmpv6 type .* 255) /u, () => false],
     [/^ip6? saddr \. ip6? daddr @(\S+) /u, (set) => elements(set).has(`${saddr} . ${daddr}`)],
-    [
-      /^ip6? daddr \. meta l4proto \. th dport @(\S+) /u,
-      (set) => elements(set).has(`${daddr} . ${protocol} . ${dport}`),
-    ],
     [/^ip6? daddr \. (\w+) dport @(\S+) /u, (p, set) => p === protocol && elements(set).has(`${daddr} . ${dport}`)],
     [/^ip6? (\w+) @(\S+) /u, (name, set) => elements(set).has(field(name))],
     [/^ip6? (\w+) != \{ (.*?) \} /u, (name, list) => !list.split(', ').some((each) => inRange(field(name), each))],
     [/^ip6? (\w+) (\S+\/\d+) /u, (name, cidr) => inRange(field(name), cidr)],
+    [/^ip6? daddr ([\da-f.:]+) /u, (address) => address === daddr],
     [/^([io]ifname) "(.*?)" /u, (name, value) => field(name) === value],
     [/^meta l4proto (\w+) /u, (p) => p === protocol],
     [/^(\w+) dport (\d+)-?(\d*) /u, (p, a, b) => p === protocol && dport >= Number(a) && dport <= Number(b || a)],

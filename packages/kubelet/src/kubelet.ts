@@ -30,7 +30,7 @@ import { samplesOfUsage } from './plan/cadvisor-metrics.ts';
 import { nodeIPsOf } from './plan/pod-network.ts';
 import { refuseSysctls } from './plan/sysctl-allowlist.ts';
 import { createPodWorkers } from './pod/create-pod-workers.ts';
-import { policyFiles } from './pod/network-policy-gate.ts';
+import { policyFiles, readPolicyObstacle } from './pod/network-policy-gate.ts';
 import { StaticPods } from './pod/static-pods.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { StatusManager } from './pod/status-manager.ts';
@@ -426,6 +426,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   #makeNodeAgent(port: number): NodeAgent {
     const { nodeName, labels, taints, maxPods, capacity = {}, logger, statusUpdateMs } = this.#options;
     const { runtime } = this.#opened;
+    const stateFile = this.#options.networkPolicyStateFile;
     return new NodeAgent({
       client: this.#options.heartbeatClient,
       registrationClient: this.#options.shared?.registrationClient ?? this.#options.heartbeatClient,
@@ -457,6 +458,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       runtimeChecked: this.#opened.checked,
       notReadyReason: () =>
         this.#shutdown?.isShuttingDown === true ? 'node is shutting down' : this.#opened.notReadyReason(),
+      policyObstacle: stateFile === undefined ? undefined : async () => await readPolicyObstacle(stateFile),
       images: () => this.#images,
       pressure: () => this.#evictions?.pressure ?? { memory: false, disk: false, pid: false },
       volumesInUse: () => this.#parts.volumes.inUse,

@@ -28,6 +28,7 @@ await t.test('the host is the only node, and the kernel carries its Services', a
   t.equal(flag('kube-proxy-host', 'node-ip'), undefined);
   t.equal(flag('kubelet-1', 'node-ip'), machine.address);
   t.equal(flag('cluster-dns', 'forward'), '/etc/resolv.conf');
+  t.equal(flag('cluster-dns', 'allowed-clients'), `${topology.podCidr},127.0.0.1/32,${machine.address}/32`);
   t.equal(flag('cluster-dns', 'hosts'), `host.naru.internal=${machine.address}`);
   const { server, network } = ownCluster(topology);
   t.equal(server, `https://${machine.address}:6443`);

@@ -77,3 +77,7 @@ for (const [output, expected] of [
     if (expected === undefined) t.notMatch(missing, /upgrade/u);
     else t.match(missing, expected);
   });
+
+await t.test('container nodes need nft, which enforces NetworkPolicies', async (t) => {
+  t.match(missingAsRoot({ PATH: t.testdir() }).join('\n'), /missing .*\bnft\b.* nftables\b/u);
+});

@@ -3,7 +3,8 @@ import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 export type NetworkPolicyState =
-  | { readonly enforces: false }
+  /** `obstacle` says why, if kube-proxy was asked to enforce them. */
+  | { readonly enforces: false; readonly obstacle?: string | undefined }
   | {
       readonly enforces: true;
       /** Whether the cluster has any NetworkPolicy. */
@@ -22,8 +23,11 @@ export async function writeNetworkPolicyState(path: string, state: NetworkPolicy
 /** Resolves with undefined if the file is missing or malformed. */
 export async function readNetworkPolicyState(path: string): Promise<NetworkPolicyState | undefined> {
   try {
-    const { enforces, hasPolicies, pods } = JSON.parse(await readFile(path, 'utf8')) as Record<string, unknown>;
-    if (enforces === false) return { enforces };
+    const { enforces, obstacle, hasPolicies, pods } = JSON.parse(await readFile(path, 'utf8')) as Record<
+      string,
+      unknown
+    >;
+    if (enforces === false) return { enforces, ...(typeof obstacle === 'string' && { obstacle }) };
     if (enforces !== true || typeof hasPolicies !== 'boolean' || typeof pods !== 'object' || pods === null)
       return undefined;
     return { enforces, hasPolicies, pods: pods as Record<string, string> };

@@ -21,6 +21,7 @@ import { podResizeValidator } from './pod-resize-validator.ts';
 import { podSecurity } from './pod-security/pod-security.ts';
 import { podTopologyLabels } from './pod-topology-labels.ts';
 import { priority } from './priority.ts';
+import { networkPolicyWarnings } from './network-policy-warnings.ts';
 import { processRuntimeWarnings } from './process-runtime-warnings.ts';
 import { rbacEscalation } from './rbac-escalation.ts';
 import { withReinvocation, type DynamicMutation } from './reinvocation.ts';
@@ -104,6 +105,7 @@ function allPlugins(options: AdmissionOptions): {
       { plugin: validatingPolicies({ authorizer }, manifests.ValidatingAdmissionPolicy), isDefault: true },
       { plugin: validatingWebhooks({ client, authorizer }, manifests.ValidatingAdmissionWebhook), isDefault: true },
       { plugin: processRuntimeWarnings(options.imageAdvice), isDefault: true },
+      { plugin: networkPolicyWarnings, isDefault: true },
       { plugin: unsupportedVolumeWarnings, isDefault: true },
       // Runs last, so that requests rejected by other plugins are never charged to a quota.
       { plugin: resourceQuotaPlugin(clock), isDefault: true },

@@ -1,4 +1,4 @@
-import { allContainers, nodes, parseImage, type Node, type Pod } from '@naru/api';
+import { allContainers, nodes, parseImage, runsProcesses, type Node, type Pod } from '@naru/api';
 import { HELLO_IMAGE } from '@naru/node';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionPlugin } from '../registry/admission.ts';
@@ -43,10 +43,6 @@ export function processRuntimeWarnings(advice = DEFAULT_ADVICE): AdmissionPlugin
       for (const warning of [...added, advice]) attributes.warn(warning);
     },
   };
-}
-
-function runsProcesses({ status }: Node): boolean {
-  return status?.nodeInfo?.containerRuntimeVersion?.startsWith('process://') === true;
 }
 
 /** Affinities and taints are not evaluated, so this errs towards a warning. */

@@ -296,7 +296,7 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
   },
   'system:cluster-dns': {
     rules: [
-      rule('list watch', 'core', 'namespaces services'),
+      rule('list watch', 'core', 'namespaces nodes services'),
       rule('list watch', 'discovery.k8s.io', 'endpointslices'),
     ],
   },

@@ -1,5 +1,5 @@
 /** Translates NetworkPolicies into nftables ingress and egress rules for the pods of one node. */
-import { formatCidr, type IpFamilyName } from '@naru/api';
+import { cidrContains, formatCidr, parseIp, type IpFamilyName } from '@naru/api';
 import {
   directions,
   type CheckedPolicy,
@@ -10,7 +10,7 @@ import {
 } from './checked-policy.ts';
 import type { AddressRange } from './checked-values.ts';
 import { nftFamily } from './nftables-rules.ts';
-import type { PolicyEndpoint } from './policy-endpoints.ts';
+import type { EndpointPort, PolicyEndpoint } from './policy-endpoints.ts';
 import type { PolicyChain, PolicySet, PolicyTable } from './policy-table.ts';
 
 export interface PolicyInput {
@@ -23,18 +23,28 @@ export interface PolicyInput {
   readonly endpoints: readonly PolicyEndpoint[];
   /** Labels by namespace name. */
   readonly namespaces: ReadonlyMap<string, Readonly<Record<string, string>>>;
-  /** Cluster DNS endpoints that are not pods. Egress to them is always allowed, because no pod selector could match them. */
+  /** Cluster DNS endpoints that are not pods. Policies select them as pods that listen on port 53, whatever their real port is. */
   readonly dns: readonly PolicyEndpoint[];
   readonly hash: (text: string) => string;
 }
 
 const COMMENT_LENGTH_MAX = 120;
+const DNS_PORT = 53;
 
 /** The address that identifies the isolated pod, its peer's address, and the interface on the pod's side. */
 const sides = {
   Ingress: { own: 'daddr', peer: 'saddr', link: 'oifname' },
   Egress: { own: 'saddr', peer: 'daddr', link: 'iifname' },
 } as const;
+
+type PodsPeer = Extract<PolicyPeer, { kind: 'pods' }>;
+
+/** Whether a policy's port means this port of a DNS endpoint. */
+function isDnsPort(port: PolicyPort, { name, protocol }: EndpointPort): boolean {
+  if (port.protocol !== protocol) return false;
+  if (port.kind === 'range') return port.first <= DNS_PORT && DNS_PORT <= port.last;
+  return port.kind === 'any' || port.name === name;
+}
 
 /** The policy table of one IP family. It denies unknown addresses, so it belongs only in a cluster that has policies. */
 export function planNetworkPolicies(input: PolicyInput, family: IpFamilyName): PolicyTable {
@@ -69,13 +79,9 @@ class PolicyPlanner {
   plan(): PolicyTable {
     const type = this.#addressType;
     const own = this.#local.map(({ address }) => `${address} . ${address}`);
-    const dns = this.#input.dns
-      .filter(({ address }) => this.#isOfFamily(address))
-      .flatMap(({ address, ports }) =>
-        ports.map((each) => `${address} . ${each.protocol.toLowerCase()} . ${each.port}`),
-      );
+    const components = this.#endpoints.filter(({ pod }) => pod === undefined).map(({ address }) => address);
     this.#sets.set('own', { kind: 'set', type: `${type} . ${type}`, elements: new Set(own) });
-    this.#sets.set('dns', { kind: 'set', type: `${type} . inet_proto . inet_service`, elements: new Set(dns) });
+    this.#sets.set('components', { kind: 'set', type, elements: new Set(components) });
     for (const direction of directions) this.#addBaseChains(direction);
     return { sets: this.#sets, chains: this.#chains };
   }
@@ -102,7 +108,6 @@ class PolicyPlanner {
       ...(ip === 'ip6' ? ['icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } ip6 hoplimit 255 accept'] : []),
       // A pod may always reach itself, including through its Service.
       `${ip} saddr . ${ip} daddr @own accept`,
-      ...(direction === 'Egress' ? [`${ip} daddr . meta l4proto . th dport @dns accept`] : []),
       // Every verdict in the map is final, so the remaining rules see only addresses that belong to no known pod.
       `${ip} ${own} vmap @${name}-pods`,
       ...podCIDRs.filter((cidr) => this.#isOfFamily(cidr)).map((cidr) => `${ip} ${own} ${cidr} drop`),
@@ -110,8 +115,16 @@ class PolicyPlanner {
     // Link-local, multicast and self-assigned addresses.
     const unmanaged = bridge === undefined ? [] : [`${link} "${bridge}" drop`];
     this.#chains.set(name, { hook: 'forward', rules: [...rules, ...unmanaged] });
+    // A pod's own node is exempt from its ingress rules, but not from its egress rules.
+    if (direction === 'Egress')
+      this.#chains.set('egress-to-node', { hook: 'input', rules: ['iifname "lo" accept', ...rules, ...unmanaged] });
+    // A component on this node counts as a pod. It dials pods directly; the node uses that source address only for Services.
+    const ofComponents = `ct state new ${ip} saddr @components ct original ${ip} daddr vmap @ingress-pods`;
     // Traffic that IPVS forwards passes the output hook instead of the forward hook.
-    this.#chains.set(`${name}-ipvs`, { hook: 'output', rules: ['fib saddr type local accept', ...rules] });
+    this.#chains.set(`${name}-output`, {
+      hook: 'output',
+      rules: [...(direction === 'Ingress' ? [ofComponents] : []), 'fib saddr type local accept', ...rules],
+    });
   }
 
   /** An isolated pod's chain drops what none of its policies accepts. Pods with the same policies share a chain. */
@@ -128,7 +141,10 @@ class PolicyPlanner {
     const key = `${policy.namespace}/${policy.name} ${direction}`;
     return this.#chain('policy', key, () => {
       const comment = `comment "${key.replaceAll(/[^\w./ -]/gu, '_').slice(0, COMMENT_LENGTH_MAX)}"`;
-      const rules = (policy.rules.get(direction) ?? []).flatMap((rule) => this.#allow(policy, rule, direction));
+      const rules = (policy.rules.get(direction) ?? []).flatMap((rule) => [
+        ...this.#allow(policy, rule, direction),
+        ...(direction === 'Egress' ? this.#allowDns(policy, rule) : []),
+      ]);
       return [...new Set(rules)].map((rule) => `${rule} ${comment}`);
     });
   }
@@ -147,6 +163,32 @@ class PolicyPlanner {
     });
   }
 
+  /** Opens only the DNS ports of an endpoint, because other programs of its host share the address. */
+  #allowDns({ namespace }: CheckedPolicy, { peers, ports }: PolicyRule): readonly string[] {
+    const admits = (given: EndpointPort): boolean => ports.length === 0 || ports.some((each) => isDnsPort(each, given));
+    return this.#input.dns
+      .filter(({ address }) => this.#isOfFamily(address))
+      .filter((endpoint) => peers.length === 0 || peers.some((peer) => this.#selects(namespace, peer, endpoint)))
+      .flatMap(({ address, ports: own }) =>
+        own
+          .filter(admits)
+          .map(({ protocol, port }) => `${this.#ip} daddr ${address} ${protocol.toLowerCase()} dport ${port} accept`),
+      );
+  }
+
+  #selects(ownNamespace: string, peer: PolicyPeer, { address, namespace, labels }: PolicyEndpoint): boolean {
+    if (peer.kind === 'pods') return this.#selectsNamespace(ownNamespace, peer, namespace) && peer.pods.matches(labels);
+    const ip = parseIp(address);
+    return ip !== undefined && cidrContains(peer.cidr, ip) && !peer.except.some((each) => cidrContains(each, ip));
+  }
+
+  #selectsNamespace(ownNamespace: string, { namespaces }: PodsPeer, name: string): boolean {
+    if (namespaces === undefined) return name === ownNamespace;
+    const labels = this.#input.namespaces.get(name);
+    // A pod can reach the cache before its namespace, whose labels a NotIn selector must not take for absent.
+    return labels === undefined ? namespaces.toString() === '' : namespaces.matches(labels);
+  }
+
   #portMatch(port: PolicyPort): string {
     const protocol = port.protocol.toLowerCase();
     if (port.kind === 'any') return `meta l4proto ${protocol}`;
@@ -163,15 +205,12 @@ class PolicyPlanner {
     return `${this.#ip} daddr . ${protocol} dport @${set}`;
   }
 
-  #peerSet(ownNamespace: string, { pods, namespaces }: Extract<PolicyPeer, { kind: 'pods' }>): string {
+  #peerSet(ownNamespace: string, peer: PodsPeer): string {
+    const { pods, namespaces } = peer;
     const key = JSON.stringify([namespaces === undefined ? ownNamespace : [namespaces.toString()], pods.toString()]);
-    const isSelected = (name: string): boolean => {
-      const labels = this.#input.namespaces.get(name);
-      // A pod can reach the cache before its namespace, whose labels a NotIn selector must not take for absent.
-      return labels === undefined ? namespaces?.toString() === '' : namespaces?.matches(labels) === true;
-    };
     return this.#set('peers', key, this.#addressType, () =>
-      (namespaces === undefined ? [ownNamespace] : [...this.#byNamespace.keys()].filter(isSelected))
+      [...this.#byNamespace.keys()]
+        .filter((name) => this.#selectsNamespace(ownNamespace, peer, name))
         .flatMap((name) => this.#byNamespace.get(name) ?? [])
         .filter(({ labels }) => pods.matches(labels))
         .map(({ address }) => address),

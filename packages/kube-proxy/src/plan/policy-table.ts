@@ -9,9 +9,12 @@ export interface PolicySet {
   readonly elements: ReadonlySet<string>;
 }
 
+/** IPVS takes the packets for Services out of the input hook at priority 99. Before that, they seem to be for the node. */
+const priorities = { input: 110, forward: 0, output: 0 } as const;
+
 export interface PolicyChain {
   /** Set for a base chain. */
-  readonly hook: 'forward' | 'output' | undefined;
+  readonly hook: keyof typeof priorities | undefined;
   readonly rules: readonly string[];
 }
 
@@ -48,7 +51,7 @@ export function updatePolicyTable(
   for (const [name, { hook }] of to.chains)
     if (!from.chains.has(name))
       commands.push(
-        `add chain ${table} ${name}${hook === undefined ? '' : ` { type filter hook ${hook} priority 0; }`}`,
+        `add chain ${table} ${name}${hook === undefined ? '' : ` { type filter hook ${hook} priority ${priorities[hook]}; }`}`,
       );
   for (const [name, { rules }] of to.chains) {
     const old = from.chains.get(name)?.rules;

@@ -1,5 +1,7 @@
 // The choice of the proxy mode. Scripts stand in for nft and iptables.
+import { join } from 'node:path';
 import { events, networkPolicies } from '@naru/api';
+import { readNetworkPolicyState } from '@naru/node';
 import { eventually } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
 import { scriptedProxy } from './scripted-proxy.ts';
@@ -35,7 +37,12 @@ await t.test('auto prefers nftables', async (t) => {
 
 await t.test('on a kernel without nftables, auto uses legacy iptables and reports unenforced policies', async (t) => {
   const scripts = { nft: UNSUPPORTED, 'iptables-restore': UNSUPPORTED, 'iptables-legacy-restore': WORKS };
-  const { choice, policyWarning, client } = await start(t, scripts, auto);
+  const stateFile = join(t.testdir(), 'state.json');
+  const { choice, policyWarning, client } = await start(t, scripts, [
+    ...auto,
+    `--network-policy-state-file=${stateFile}`,
+  ]);
+  t.match(await readNetworkPolicyState(stateFile), { enforces: false, obstacle: /^nftables is unavailable/u });
   t.match(choice, { mode: 'iptables', program: 'iptables-legacy', failures: { nftables: 'Protocol not supported' } });
   t.match(policyWarning, { reason: /^nftables is unavailable \(Protocol not supported\)/u });
   await client.create(networkPolicies, {

@@ -70,6 +70,8 @@ interface NodeAgentOptions extends Pick<
   readonly runtimeChecked?: Promise<void> | undefined;
   readonly notReadyReason: () => string | undefined;
   readonly pressure: () => Pressure;
+  /** Why kube-proxy cannot enforce NetworkPolicies. Undefined if the kubelet has no exchange with it. */
+  readonly policyObstacle?: (() => Promise<string | undefined>) | undefined;
   /** The images on the node; undefined if they are not listed yet or the runtime stores none. */
   readonly images: () => readonly StoredImage[] | undefined;
   /** The unique names of the volumes that must stay attached to the node. */
@@ -194,6 +196,7 @@ export class NodeAgent {
       devices,
       features,
       pressure,
+      policyObstacle: _,
       ...options
     } = this.#options;
     const images = imagesOf();
@@ -263,11 +266,12 @@ export class NodeAgent {
     // A restarted kubelet must know its runtime and its pod CIDR first: reporting NotReady would make all of its pods unready.
     await this.#options.runtimeChecked;
     if (!informer.hasSynced) await informer.synced({ signal });
+    const policyObstacle = this.#options.policyObstacle && (await this.#options.policyObstacle());
     const known = informer.get('', name) ?? this.#created;
     this.#created = undefined;
     if (known === undefined && hollow !== undefined) return;
     const node = known ?? (await this.#getOrRegister());
-    const facts = this.#facts();
+    const facts = { ...this.#facts(), policyObstacle };
     const own = nodeStatus(facts, node.status);
     const status = withinPodCIDR(hollow?.isAdopted === true ? adoptedStatus(own, node) : own, hollow?.podCIDR());
     const now = clock.monotonic();

@@ -2,6 +2,8 @@ import {
   canonicalQuantity,
   declaredFeatures,
   equalJson,
+  findCondition,
+  NETWORK_POLICY_UNAVAILABLE,
   splitDualStack,
   wellKnownAnnotations,
   wellKnownLabels,
@@ -57,6 +59,8 @@ export interface NodeFacts {
   readonly volumesInUse?: readonly string[];
   /** Why pods cannot run yet, or undefined when they can. */
   readonly notReady: string | undefined;
+  /** Why kube-proxy cannot enforce NetworkPolicies, if it should. */
+  readonly policyObstacle?: string | undefined;
   readonly now: string;
 }
 
@@ -131,7 +135,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
       // Eviction thresholds refer to the real machine, not to an overridden capacity.
       ...allocatable(facts.capacity ?? {}, { reserved: reservation.reserved }),
     }),
-    conditions: conditions(facts).map((condition) => {
+    conditions: [...conditions(facts), ...policyCondition(facts, old)].map((condition) => {
       const before = old?.conditions?.find(({ type }) => type === condition.type);
       const lastTransitionTime =
         before?.status === condition.status ? (before.lastTransitionTime ?? facts.now) : facts.now;
@@ -219,6 +223,14 @@ function conditions({ pressure, notReady }: NodeFacts): NodeCondition[] {
       notReady === undefined ? ['KubeletReady', 'kubelet is posting ready status'] : ['KubeletNotReady', notReady],
     ),
   ];
+}
+
+/** Kubernetes has no such condition, so only a node that has had the problem gets it. */
+function policyCondition({ policyObstacle }: NodeFacts, old: NodeStatus | undefined): NodeCondition[] {
+  const type = NETWORK_POLICY_UNAVAILABLE;
+  if (policyObstacle !== undefined) return [{ type, status: 'True', reason: 'NoNftables', message: policyObstacle }];
+  if (findCondition(old?.conditions, type) === undefined) return [];
+  return [{ type, status: 'False', reason: 'NoObstacle', message: 'kube-proxy reports no problem' }];
 }
 
 /** The patch from one node status to another. Allocatable resources that are gone are deleted with an explicit null. */

@@ -39,6 +39,12 @@ export function policyFiles(stateFile: string): PolicyChannel {
   };
 }
 
+/** Why kube-proxy cannot enforce NetworkPolicies, according to its state file. */
+export async function readPolicyObstacle(stateFile: string): Promise<string | undefined> {
+  const state = await readNetworkPolicyState(stateFile);
+  return state?.enforces === false ? state.obstacle : undefined;
+}
+
 interface WaitOptions {
   /** Writes the pod's address to its status now, if that is still pending. */
   readonly reportAddress: () => void;

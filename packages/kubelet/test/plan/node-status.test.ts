@@ -1,4 +1,4 @@
-import { applyStrategicMergePatch, nodes, type Node } from '@naru/api';
+import { applyStrategicMergePatch, findCondition, nodes, type Node } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { nodeStatus, nodeStatusChanged, nodeStatusPatch, type NodeFacts } from '../../src/plan/node-status.ts';
 
@@ -65,6 +65,12 @@ await t.test(
       message: 'why',
       lastTransitionTime: '2026-01-01T00:02:00Z',
     });
+
+    const policyCondition = ({ conditions }: typeof first) => findCondition(conditions, 'NetworkPolicyUnavailable');
+    const unenforced = nodeStatus({ ...facts, policyObstacle: 'no nftables' }, first);
+    t.equal(policyCondition(first), undefined);
+    t.match(policyCondition(unenforced), { status: 'True', message: 'no nftables' });
+    t.match(policyCondition(nodeStatus(facts, unenforced)), { status: 'False' });
 
     // Extended resources are an administrator's: written into the capacity, and allocatable with the next status.
     const dongles = { ...first, capacity: { ...first.capacity, 'example.com/dongle': '4' } };

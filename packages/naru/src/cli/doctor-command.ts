@@ -4,7 +4,7 @@ import { missingForDocker } from '../backends/docker/requirements.ts';
 import { invocation, unsupportedSystem } from '../base/installation.ts';
 import { describeFirewalls } from '../host/network/other-firewalls.ts';
 import { chooseRanges, describeOverlaps } from '../host/network/route-overlaps.ts';
-import { missingForEgress, missingRequirements, NOT_LINUX } from '../host/requirements.ts';
+import { missingRequirements, NOT_LINUX } from '../host/requirements.ts';
 import { missingForLimits } from '../host/rootless/rootless-options.ts';
 import { specOf } from '../spec/cluster-spec.ts';
 import { containerNetwork } from '../spec/container-network.ts';
@@ -51,7 +51,7 @@ async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagn
     return { flags, missing: [], notes: ['pods are simulated'] };
   if (process.platform !== 'linux') return { flags, missing: [NOT_LINUX], notes: [] };
   if (runtime === 'process') return { flags, missing: [], notes: processNotes() };
-  const missing = [...missingRequirements(env), ...missingForEgress(env)];
+  const missing = missingRequirements(env);
   return {
     flags: `${flags} --egress`,
     missing,

@@ -5,7 +5,7 @@ import { invocation } from '../base/installation.ts';
 import { pathWord } from '../base/shell.ts';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
 import { defaultOptions, hasEgress, type ClusterOptions } from '../spec/options.ts';
-import { missingForEgress, missingRequirements } from './requirements.ts';
+import { missingRequirements } from './requirements.ts';
 
 type Context = Pick<CommandContext, 'dataDir' | 'cwd' | 'env'>;
 
@@ -19,8 +19,7 @@ export interface ImageRuntime {
  * by socket activation. `naru up --runtime docker` reports its problems.
  */
 export function findImageRuntime(env: NodeJS.ProcessEnv): ImageRuntime {
-  if ([...missingRequirements(env), ...missingForEgress(env)].length === 0)
-    return { name: 'containerd', isInstalled: true };
+  if (missingRequirements(env).length === 0) return { name: 'containerd', isInstalled: true };
   const isInstalled = hasProgram('docker', env['PATH'] ?? '');
   return { name: isInstalled || process.platform !== 'linux' ? 'docker' : 'containerd', isInstalled };
 }

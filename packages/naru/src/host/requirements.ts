@@ -16,7 +16,7 @@ import { missingForUser } from './user-requirements.ts';
 
 type Programs = readonly (readonly [program: string, debianPackage: string])[];
 
-/** The programs that a container node needs. nft is optional: kube-proxy falls back to iptables. */
+/** The programs that a container node needs. */
 const nodePrograms: Programs = [
   ['containerd', 'containerd'],
   ['runc', 'runc'],
@@ -24,10 +24,10 @@ const nodePrograms: Programs = [
   ['nsenter', 'util-linux'],
   ['sysctl', 'procps'],
   ['iptables', 'iptables'],
+  ['nft', 'nftables'],
   ['conntrack', 'conntrack'],
 ];
 const rootlessPrograms: Programs = [
-  ['nft', 'nftables'],
   ['rootlesskit', 'rootlesskit'],
   ['slirp4netns', 'slirp4netns'],
   ['newuidmap', 'uidmap'],
@@ -95,7 +95,7 @@ export function missingAsRoot(env: NodeJS.ProcessEnv): readonly string[] {
 export function missingForHostRuntime(env: NodeJS.ProcessEnv): readonly string[] {
   if (process.platform !== 'linux') return [NOT_LINUX];
   if (process.getuid?.() !== 0) return ['not running as root: use sudo'];
-  const programs = nodePrograms.filter(([name]) => ['ip', 'iptables', 'conntrack'].includes(name));
+  const programs = nodePrograms.filter(([name]) => ['ip', 'iptables', 'nft', 'conntrack'].includes(name));
   return missingPrograms(programs, env['PATH'] ?? '');
 }
 
@@ -108,14 +108,6 @@ export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
     ...missingInContainerd(path),
     ...missingForUser({ rootlessKit: findProgram('rootlesskit', path) }),
   ];
-}
-
-/** The unmet additional requirement of `--egress`, if any, with its remedy. Nodes need nftables to redirect DNS queries. */
-export function missingForEgress(env: NodeJS.ProcessEnv): readonly string[] {
-  // Without root, `missingRequirements` lists nft together with the other programs.
-  return process.getuid?.() !== 0 || hasProgram('nft', env['PATH'] ?? '')
-    ? []
-    : ['missing nft: sudo apt-get install nftables'];
 }
 
 /**

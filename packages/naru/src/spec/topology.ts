@@ -320,6 +320,16 @@ function clusterDnsAddress({ bindAddresses, options }: Placement): {
   return { host: bindAddresses.clusterDns, port: options.portBase + portOffsets.clusterDns };
 }
 
+/**
+ * Other hosts can send to every address of this one, so cluster-dns must tell them from pods and from the host itself. It knows
+ * the nodes by itself. Loopback addresses and the network of Compose are private already.
+ */
+function dnsClientFlags({ nodes, podCidr, bindAddresses }: Placement): Readonly<Record<string, string>> {
+  if (nodes.kind !== 'containerd' && nodes.kind !== 'host') return {};
+  const own = [LOOPBACK, ...bindAddresses.clusterDns.split(',')].map((each) => hostCidrOf(each));
+  return { 'allowed-clients': [podCidr, ...own].join() };
+}
+
 function clusterDnsProcess(base: Placement): ProcessSpec {
   const { host, port } = clusterDnsAddress(base);
   const health = healthAddress(base, portOffsets.clusterDnsHealth);
@@ -330,6 +340,7 @@ function clusterDnsProcess(base: Placement): ProcessSpec {
     'bind-address': host,
     port: String(port),
     'reuse-port': 'true',
+    ...dnsClientFlags(base),
     'cluster-ip': base.dnsServiceIp,
     hosts: hosts.join(),
     ...(hasEgress(base.options) ? { forward: '/etc/resolv.conf' } : {}),

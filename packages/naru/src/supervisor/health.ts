@@ -92,8 +92,8 @@ export class HealthProbe implements AsyncDisposable {
     return { statusCode, text: await body.text() };
   }
 
-  async #get(path: string): Promise<string> {
-    const { statusCode, text } = await this.fetch(`${this.#endpoints.server}/api/v1/${path}`, this.#cluster.current);
+  async #get(path: string, group = 'api/v1'): Promise<string> {
+    const { statusCode, text } = await this.fetch(`${this.#endpoints.server}/${group}/${path}`, this.#cluster.current);
     if (statusCode !== 200) throw new Error(statusMessageOf(text) ?? `status ${statusCode}`);
     return text;
   }
@@ -124,6 +124,11 @@ export class HealthProbe implements AsyncDisposable {
   /** @throws Error if the API server does not answer */
   async listNodes(): Promise<readonly Stored<NodeObject>[]> {
     return (JSON.parse(await this.#get('nodes')) as { readonly items: readonly Stored<NodeObject>[] }).items;
+  }
+
+  async hasNetworkPolicies(): Promise<boolean> {
+    const list = await this.#get('networkpolicies?limit=1', 'apis/networking.k8s.io/v1');
+    return (JSON.parse(list) as { readonly items: readonly unknown[] }).items.length > 0;
   }
 
   async listVolumes(): Promise<readonly PersistentVolume[]> {

@@ -7,7 +7,7 @@ import { NotRunningError } from '../../base/errors.ts';
 import { commandLine, formatTable, withCommands, type CommandContext } from '../../base/terminal.ts';
 import { monitoredWorker } from '../../daemon/monitoring/monitored-machine.ts';
 import { describePendingRemovals } from '../../daemon/nodes/node-remover.ts';
-import { describeConditions, describeNodes } from '../../daemon/nodes/node-state.ts';
+import { describeConditions, describeNodes, policyWarnings } from '../../daemon/nodes/node-state.ts';
 import { describeCauses } from '../../daemon/progress.ts';
 import { describeOverlaps } from '../../host/network/route-overlaps.ts';
 import { hasAddress } from '../../host/port-conflict.ts';
@@ -167,6 +167,7 @@ export async function status(context: CommandContext): Promise<boolean> {
   const unsaid = findings.filter(({ text }) => !processes.some(({ reason }) => reason?.includes(text)));
   for (const text of [...unsaid.map((each) => `warning: ${each.text}`), ...survival])
     remark(withCommands(text, context));
+  for (const text of hasLeader ? await policyWarnings(probe) : []) remark(text);
   for (const text of await describeIngress(topology, probe)) remark(text);
   const [backups, schedule] = [await readBackupRecord(dataDir), backupSettings(topology.options)];
   for (const text of describeBackups(backups, schedule, Date.now())) remark(text);

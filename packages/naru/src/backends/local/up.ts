@@ -17,7 +17,7 @@ import { requireIngressProxy } from '../../host/ingress-proxy.ts';
 import { chooseRanges } from '../../host/network/route-overlaps.ts';
 import { openNodeHost } from '../../host/open-node-host.ts';
 import { checkHostRuntime, chooseHostRuntime } from '../../host/remote-runtime/runtime-checks.ts';
-import { missingForEgress, missingForIpv6, refuseMissing } from '../../host/requirements.ts';
+import { missingForIpv6, refuseMissing } from '../../host/requirements.ts';
 import { isOutsideNamespaces, withRootless } from '../../host/rootless/rootless-options.ts';
 import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../../host/rootless/rootlesskit.ts';
 import { checkMachine } from '../../membership/control-plane/check-machine.ts';
@@ -137,7 +137,6 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
     imageAdvice: imageAdvice(options, context),
   });
   // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
-  if (options.egress === true) refuseMissing('--egress', missingForEgress(env));
   if (options.ipFamily !== undefined)
     refuseMissing(`--ip-family ${options.ipFamily}`, missingForIpv6({ canEnable: options.launcher !== undefined }));
   openNodeHost(topology.nodes, context).check();

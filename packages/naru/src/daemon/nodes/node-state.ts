@@ -1,5 +1,5 @@
 /** Describes the problems of nodes, for `naru status` and `naru up`. */
-import { findCondition, isFakeNode, type Node } from '@naru/api';
+import { describeUnenforcedPolicies, findCondition, isFakeNode, type Node } from '@naru/api';
 import { messageOf } from '@naru/component';
 import { shortList } from '../progress.ts';
 import { KUBELET_PORT } from '../../spec/ports.ts';
@@ -60,4 +60,12 @@ export async function pressureWarnings(probe: Pick<HealthProbe, 'listNodes'>): P
   const nodes = await probe.listNodes().catch(() => []);
   const ready = nodes.filter(({ status }) => findCondition(status?.conditions, 'Ready')?.status === 'True');
   return describeConditions(ready).map((line) => `warning: ${line}`);
+}
+
+/** Warnings about nodes that do not enforce NetworkPolicies, if the cluster has any. */
+export async function policyWarnings(
+  probe: Pick<HealthProbe, 'listNodes' | 'hasNetworkPolicies'>,
+): Promise<readonly string[]> {
+  const nodes = (await probe.hasNetworkPolicies().catch(() => false)) ? await probe.listNodes().catch(() => []) : [];
+  return describeUnenforcedPolicies(nodes).map((line) => `warning: ${line}`);
 }
