@@ -16,9 +16,8 @@ import {
   type ValidatingAdmissionPolicyBinding,
 } from '@naru/api';
 import { validateObjectMeta } from '@naru/api/rules';
-import { readText } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
-import { decodeYaml, splitYamlDocuments, type ConfigurationFile } from '@naru/component/configuration';
+import { decodeYaml, readText, splitYamlDocuments, type ConfigurationFile } from '@naru/component/configuration';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { STATIC_SUFFIX } from '../registry/strategies/admissionregistration/reserved-names.ts';
 import { strategyFor } from '../registry/strategies/strategies.ts';

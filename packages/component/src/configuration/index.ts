@@ -11,6 +11,7 @@ export {
 } from './configuration-file.ts';
 export { parseCsv, type CsvRecord } from './csv.ts';
 export { decodeText, EncodingError } from './decode-text.ts';
+export { readText } from './read-file.ts';
 export { decodeConfiguration, Fields } from './fields.ts';
 export { jsonSchema, type NamedSchema, type Schema, type ValueOf } from './json-schema.ts';
 export { fieldError, unsupportedValue, validate } from './validate.ts';

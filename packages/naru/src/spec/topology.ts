@@ -322,10 +322,10 @@ function clusterDnsAddress({ bindAddresses, options }: Placement): {
 
 /**
  * Other hosts can send to every address of this one, so cluster-dns must tell them from pods and from the host itself. It knows
- * the nodes by itself. Loopback addresses and the network of Compose are private already.
+ * the nodes by itself. With process nodes, it listens only on an address that is private already.
  */
 function dnsClientFlags({ nodes, podCidr, bindAddresses }: Placement): Readonly<Record<string, string>> {
-  if (nodes.kind !== 'containerd' && nodes.kind !== 'host') return {};
+  if (nodes.kind === 'process') return {};
   const own = [LOOPBACK, ...bindAddresses.clusterDns.split(',')].map((each) => hostCidrOf(each));
   return { 'allowed-clients': [podCidr, ...own].join() };
 }
