@@ -1,11 +1,12 @@
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
-import { formatIp, parseCidr, parseIp, type Cidr } from '@naru/api';
+import { formatIp, parseIp } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import {
   invalidArgument,
   messageOf,
   parseBindAddress,
+  parseCidrFlag,
   parseHostPort,
   readAsciiText,
   UsageError,
@@ -87,12 +88,6 @@ function parseAddress(flag: string, text: string): string {
   const ip = parseIp(text);
   if (ip === undefined) throw invalidArgument(flag, text, 'must be an IP address');
   return formatIp(ip);
-}
-
-function parseClients(text: string): Cidr {
-  const cidr = parseCidr(text);
-  if (cidr === undefined) throw invalidArgument('allowed-clients', text, 'must be a CIDR');
-  return cidr;
 }
 
 /** Reads the nameservers of a resolv.conf file. */
@@ -216,7 +211,9 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   const hosts = await resolveHosts(values.hosts ?? [], nameKey(domain), environment);
   return {
     addresses,
-    allowedClients: values['allowed-clients']?.length ? values['allowed-clients'].map(parseClients) : undefined,
+    allowedClients: values['allowed-clients']?.length
+      ? values['allowed-clients'].map((each) => parseCidrFlag('allowed-clients', each))
+      : undefined,
     service: parseService(values['cluster-ip'], values['advertise-address'] ?? addresses[0]?.host),
     zone: { domain, ttl: Math.ceil(values.ttl / 1000), hosts },
     ...forwardOptions(values.forward ?? [], environment),

@@ -1,8 +1,15 @@
 import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
-import { dualStackProblem, formatIp, parseCidr, parseIp, splitDualStack, type Cidr } from '@naru/api';
+import { dualStackProblem, formatIp, parseIp, splitDualStack } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags, servingCertificateFlags, servingCertificateOf } from '@naru/client';
-import { invalidArgument, parseBindAddress, type Environment, type FlagTable, type FlagValues } from '@naru/component';
+import {
+  invalidArgument,
+  parseBindAddress,
+  parseCidrFlag,
+  type Environment,
+  type FlagTable,
+  type FlagValues,
+} from '@naru/component';
 import { nativeProxies } from '@naru/node';
 import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import type { IngressOptions } from './server.ts';
@@ -121,12 +128,6 @@ function parseAddress(flag: string, text: string | undefined): string | undefine
   const ip = parseIp(text);
   if (ip === undefined) throw invalidArgument(flag, text, 'must be an IP address');
   return formatIp(ip);
-}
-
-function parseCidrFlag(flag: string, text: string): Cidr {
-  const cidr = parseCidr(text);
-  if (cidr === undefined) throw invalidArgument(flag, text, 'must be a CIDR');
-  return cidr;
 }
 
 function nativeProxyOf(values: FlagValues<typeof flags>): IngressOptions['nativeProxy'] {

@@ -1,19 +1,11 @@
 import { hostname } from 'node:os';
-import {
-  dualStackProblem,
-  familyOf,
-  formatCidr,
-  maskedCidr,
-  parseCidr,
-  parseIp,
-  splitDualStack,
-  type Cidr,
-} from '@naru/api';
+import { dualStackProblem, familyOf, formatCidr, maskedCidr, parseIp, splitDualStack, type Cidr } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import {
   featureGateFlags,
   invalidArgument,
   parseBindAddress,
+  parseCidrFlag,
   UsageError,
   type Environment,
   type FlagTable,
@@ -202,17 +194,11 @@ function parseInterface(flag: string, text: string | undefined): string | undefi
   return text;
 }
 
-function parseCIDR(flag: string, text: string): Cidr {
-  const cidr = parseCidr(text);
-  if (cidr === undefined) throw invalidArgument(flag, text, 'must be a CIDR');
-  return cidr;
-}
-
 function parseClusterCIDR(values: readonly string[]): { readonly IPv4?: string; readonly IPv6?: string } {
   const problem = dualStackProblem(values, 'CIDR');
   if (problem !== undefined) throw invalidArgument('cluster-cidr', values.join(), problem);
   return Object.fromEntries(
-    values.map((text) => [familyOf(text), formatCidr(maskedCidr(parseCIDR('cluster-cidr', text)))]),
+    values.map((text) => [familyOf(text), formatCidr(maskedCidr(parseCidrFlag('cluster-cidr', text)))]),
   );
 }
 
@@ -225,7 +211,7 @@ function parsePorts(text: string): readonly number[] {
 }
 
 const parseExcluded = (values: readonly string[] = []): readonly Cidr[] =>
-  values.map((each) => parseCIDR('ipvs-exclude-cidrs', each));
+  values.map((each) => parseCidrFlag('ipvs-exclude-cidrs', each));
 
 /** `--ipvs-exclude-cidrs`, or its equivalent in the configuration file. @throws UsageError */
 export async function excludedCIDRs(given: FlagValues<typeof flags>, logger: Logger): Promise<readonly Cidr[]> {

@@ -1,3 +1,4 @@
+import { parseCidr, type Cidr } from '@naru/api';
 import { UsageError } from './flags.ts';
 import { parseHostPort, type HostPort } from './host-port.ts';
 
@@ -12,4 +13,11 @@ export function parseBindAddress<F extends string>(
   flag: F,
 ): HostPort | undefined {
   return values[flag] === '' ? undefined : parseHostPort(flag, values[flag]);
+}
+
+/** @throws UsageError */
+export function parseCidrFlag(flag: string, text: string): Cidr {
+  const cidr = parseCidr(text);
+  if (cidr === undefined) throw invalidArgument(flag, text, 'must be a CIDR');
+  return cidr;
 }
