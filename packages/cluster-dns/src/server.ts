@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { addonNames, type Cidr, type Service } from '@naru/api';
+import { addonNames, nodes, type Cidr, type Service } from '@naru/api';
 import {
   InstanceRegistry,
   newInstanceSlice,
@@ -142,7 +142,8 @@ export async function start(options: DnsOptions, environment: Environment): Prom
   if (options.healthz !== undefined) {
     const readyChecks = {
       'informer-sync': () => {
-        if (!view.hasSynced) throw new Error('informers have not synced');
+        const knowsClients = isAllowed === undefined || informers.informer(nodes).hasSynced;
+        if (!view.hasSynced || !knowsClients) throw new Error('informers have not synced');
       },
       published: () => {
         if (publication?.publisher.hasPublished === false) throw new Error('the Service is not published yet');

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { nodes, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { parseFlags, silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
+import { parseCidrFlag, parseFlags, silentLogger } from '@naru/component';
+import { eventually, FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
@@ -82,6 +82,17 @@ await t.test("with --allowed-clients, only those ranges and the Nodes' addresses
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'worker' }, status });
   t.same(await eventually(async () => await askFrom('127.0.2.9', 100)), ['192.0.2.7']);
   await t.rejects(parse('127.0.1.0'), { name: 'UsageError', message: /must be a CIDR/u });
+});
+
+await t.test('with --allowed-clients, a server that cannot list the Nodes is not ready', async (t) => {
+  api.reactor = ({ path }) => path.startsWith('/api/v1/nodes');
+  t.teardown(() => (api.reactor = undefined));
+  const healthz = { host: '127.0.0.1', port: await freePort() };
+  const allowedClients = [parseCidrFlag('allowed-clients', '127.0.1.0/24')];
+  await using _running = await start({ ...options, healthz, allowedClients, service: undefined }, testEnvironment());
+  await settle();
+  const response = await fetch(`http://127.0.0.1:${healthz.port}/readyz`);
+  t.match([response.ok, await response.text()], [false, /informer-sync failed/u]);
 });
 
 await t.test('the deprecated startDns takes the logger in its options', async (t) => {

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import {
   configMaps,
   events,
+  findCondition,
   namespaces,
   nodes,
   pods,
@@ -12,6 +13,7 @@ import {
   type PodSpec,
 } from '@naru/api';
 import { naruVersion } from '@naru/component';
+import { writeNetworkPolicyState } from '@naru/node';
 import { eventually, freePort } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
@@ -614,6 +616,27 @@ await t.test('a restarted kubelet adopts running pods, and terminates those dele
   await remove('stays');
   await gone('stays');
 });
+
+await t.test(
+  "the Node has a condition while kube-proxy's state file says that policies cannot be enforced",
+  async (t) => {
+    const stateFile = join(plane.dir, 'network-policy-state.json');
+    const conditionWith = async (status: string) =>
+      await eventually(async () => {
+        const found = findCondition((await client.get(nodes, 'node-1')).status?.conditions, 'NetworkPolicyUnavailable');
+        return found?.status === status && found;
+      });
+    await writeNetworkPolicyState(stateFile, { enforces: false, obstacle: 'nftables is unavailable' });
+    await kubelet.stop('SIGTERM');
+    kubelet = await plane.startKubelet([
+      `--network-policy-state-file=${stateFile}`,
+      '--node-status-update-frequency=200ms',
+    ]);
+    t.equal((await conditionWith('True')).message, 'nftables is unavailable');
+    await writeNetworkPolicyState(stateFile, { enforces: true, hasPolicies: false, pods: {} });
+    t.equal((await conditionWith('False')).reason, 'NoObstacle');
+  },
+);
 
 await t.test(
   'hollow pods get distinct addresses, survive a kubelet restart, and are limited by --max-pods',
