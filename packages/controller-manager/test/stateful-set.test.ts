@@ -160,8 +160,33 @@ await t.test('the StatefulSet plan', async (t) => {
     const all = [member(0), member(1), member(2), member(3)];
     t.same(actions(statefulSet(rolling(2)), all, 'r2'), ['delete db-3', 'delete db-2']);
     t.same(actions(statefulSet(rolling('10%')), all, 'r2'), ['delete db-3'], 'a percentage allows at least one pod');
-    const broken = [member(0, 'r1', { ready: false }), member(1), member(2), member(3)];
+    const broken = [member(0, 'r2', { ready: false }), member(1), member(2), member(3)];
     t.same(actions(statefulSet(rolling(1)), broken, 'r2'), [], 'an unavailable pod counts toward maxUnavailable');
+    t.end();
+  });
+
+  await t.test('with Parallel, replaces unavailable outdated pods first, whatever their ordinals', (t) => {
+    const parallel = (rollingUpdate: { maxUnavailable?: number; partition?: number }): Stored<StatefulSet> =>
+      statefulSet({ podManagementPolicy: 'Parallel', updateStrategy: { type: 'RollingUpdate', rollingUpdate } });
+    const broken = (ordinal: number): Stored<Pod> => member(ordinal, 'r1', { ready: false });
+    t.same(actions(parallel({}), [broken(0), member(1), member(2)], 'r2'), ['delete db-0']);
+    t.same(actions(parallel({}), [broken(0), broken(1), member(2)], 'r2'), ['delete db-1', 'delete db-0']);
+    t.same(actions(parallel({ maxUnavailable: 2 }), [broken(0), member(1), member(2)], 'r2'), [
+      'delete db-0',
+      'delete db-2',
+    ]);
+    t.same(actions(parallel({ partition: 1 }), [broken(0), member(1), member(2)], 'r2'), []);
+    t.same(actions(statefulSet(), [broken(0), member(1), member(2)], 'r2'), [], 'OrderedReady waits for the pod');
+    t.end();
+  });
+
+  await t.test('without rollingUpdate, only OrderedReady recreates a pod from the current revision', (t) => {
+    const revisions = ['OrderedReady', 'Parallel'].map((podManagementPolicy) => {
+      const spec = { podManagementPolicy, updateStrategy: { type: 'RollingUpdate' } };
+      const set = statefulSet(spec, { replicas: 2, currentReplicas: 2 });
+      return planActions(observe(set, [member(1), member(2)], 'r2'))[0]?.pod.metadata.labels?.[HASH];
+    });
+    t.same(revisions, ['r1', 'r2']);
     t.end();
   });
 

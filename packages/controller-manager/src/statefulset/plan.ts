@@ -91,8 +91,8 @@ function creationOf(observed: ObservedStatefulSet, ordinal: number): StatefulSet
 }
 
 /**
- * Deletes outdated pods from the highest ordinal down to the partition, within maxUnavailable. Pods that are already unavailable
- * use no further budget.
+ * Deletes outdated pods from the highest ordinal down to the partition: first all that are unavailable, which cost no
+ * availability, and then available ones within maxUnavailable.
  */
 function planUpdate(
   { statefulSet, updateRevision }: ObservedStatefulSet,
@@ -106,16 +106,16 @@ function planUpdate(
     1,
     scaledValueFromIntOrPercent(rollingUpdate?.maxUnavailable ?? 1, { total, roundUp: false }),
   );
-  let left = maxUnavailable - (total - [...byOrdinal.values()].filter(isAvailable).length);
-  const actions: StatefulSetAction[] = [];
-  const start = startOf(statefulSet);
-  for (let ordinal = start + total - 1; ordinal >= start + (rollingUpdate?.partition ?? 0); ordinal--) {
-    const pod = byOrdinal.get(ordinal);
-    if (pod === undefined || isBeingDeleted(pod) || revisionOf(pod) === updateRevision.metadata.name) continue;
-    if (isAvailable(pod) && left-- <= 0) break;
-    actions.push({ type: 'delete', pod });
-  }
-  return actions;
+  const budget = maxUnavailable - (total - [...byOrdinal.values()].filter(isAvailable).length);
+  const partition = startOf(statefulSet) + (rollingUpdate?.partition ?? 0);
+  const outdated = [...byOrdinal]
+    .filter(([ordinal, pod]) => ordinal >= partition && revisionOf(pod) !== updateRevision.metadata.name)
+    .sort(([a], [b]) => b - a)
+    .map(([, pod]) => pod);
+  return [
+    ...outdated.filter((pod) => !isAvailable(pod) && !isBeingDeleted(pod) && !isPodTerminal(pod)),
+    ...outdated.filter(isAvailable).slice(0, Math.max(0, budget)),
+  ].map((pod) => ({ type: 'delete', pod }));
 }
 
 /** The revision for a new pod: the current revision below the partition, and otherwise the update revision. */
@@ -125,6 +125,8 @@ function revisionFor(
 ): Named<ControllerRevision> {
   const { type, rollingUpdate } = statefulSet.spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return updateRevision;
-  const old = rollingUpdate?.partition ?? statefulSet.status?.currentReplicas ?? 0;
+  // Upstream uses currentReplicas with Parallel too. It then deletes the new pod as unavailable and outdated, in an endless loop.
+  const isParallel = statefulSet.spec?.podManagementPolicy === 'Parallel';
+  const old = rollingUpdate?.partition ?? (isParallel ? 0 : (statefulSet.status?.currentReplicas ?? 0));
   return ordinal < startOf(statefulSet) + old ? currentRevision : updateRevision;
 }
