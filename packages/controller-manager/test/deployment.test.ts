@@ -53,6 +53,10 @@ class World {
     };
   }
 
+  annotate(annotations: Record<string, string>): void {
+    this.deployment = { ...this.deployment, metadata: { ...this.deployment.metadata, annotations } };
+  }
+
   sync(): DeploymentPlan {
     const { nowMs, withRunningPods } = this;
     const now = formatTime(nowMs);
@@ -83,6 +87,10 @@ class World {
       this.deployment = { ...this.deployment, metadata: { ...metadata, annotations } };
     }
     if (plan.status !== undefined) this.deployment = { ...this.deployment, status: plan.status };
+    if (plan.rollback !== undefined) {
+      this.deployment = plan.rollback.deployment;
+      this.events.push(plan.rollback.event.message);
+    }
     this.nowMs += 1000;
     return plan;
   }
@@ -106,6 +114,8 @@ class World {
         plan.create === undefined &&
         plan.update.length === 0 &&
         plan.remove.length === 0 &&
+        plan.rollback === undefined &&
+        plan.revision === undefined &&
         plan.status === undefined
       )
         return i;
@@ -149,6 +159,7 @@ await t.test('a new Deployment gets one ReplicaSet of its full size, and is comp
   t.equal(plan.create?.metadata.name, `web-${hash}`);
   t.match(plan.create?.spec?.selector?.matchLabels, { app: 'web', 'pod-template-hash': hash });
   t.match(plan.create?.spec?.template?.metadata?.labels, { app: 'web', 'pod-template-hash': hash });
+  t.equal(world.deployment.status?.terminatingReplicas, 0, 'a ReplicaSet without a status has no terminating pods');
   t.same(world.events, [`Scaled up replica set web-${hash} from 0 to 3`]);
   t.match(world.progressing(), { status: 'True', reason: 'NewReplicaSetCreated' });
   t.match(findCondition(world.deployment.status?.conditions, 'Available'), {
@@ -399,13 +410,21 @@ await t.test('a complete Deployment stays complete while a pod restarts, and wri
 await t.test("a ReplicaSet's ReplicaFailure condition is copied to its Deployment", (t) => {
   const world = new World();
   world.sync();
-  const failing = { type: 'ReplicaFailure', status: 'True', reason: 'FailedCreate', message: 'quota' };
+  const lastTransitionTime = formatTime(START_MS);
+  const failing = {
+    type: 'ReplicaFailure',
+    status: 'True',
+    reason: 'FailedCreate',
+    message: 'quota',
+    lastTransitionTime,
+  };
   world.replicaSets = world.replicaSets.map((each) => ({ ...each, status: { replicas: 0, conditions: [failing] } }));
   world.sync();
   t.match(findCondition(world.deployment.status?.conditions, 'ReplicaFailure'), {
     status: 'True',
     reason: 'FailedCreate',
     message: 'quota',
+    lastUpdateTime: lastTransitionTime,
   });
   world.run();
   world.sync();
@@ -456,5 +475,93 @@ await t.test('a rollback goes from the reason NewReplicaSetAvailable to ReplicaS
   world.run();
   world.sync();
   t.equal(reason(), 'ReplicaSetUpdated');
+  t.end();
+});
+
+const stuck = (each: Stored<ReplicaSet>): number => (each.metadata.uid === 'rs0' ? Infinity : 0);
+
+await t.test('pods that an old ReplicaSet is about to delete do not count as available', (t) => {
+  const world = new World({
+    replicas: 4,
+    strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge: 2, maxUnavailable: 0 } },
+  });
+  for (const image of ['v1', 'v2', 'v3']) {
+    world.change({ template: template(image) });
+    world.settle();
+  }
+  // The size and the available pods of v1, v2 and v3.
+  const cases: readonly (readonly [why: string, before: readonly (readonly [number, number])[], v2: number])[] = [
+    [
+      'scaled to zero',
+      [
+        [0, 2],
+        [3, 3],
+        [3, 2],
+      ],
+      2,
+    ],
+    [
+      'scaled down in part',
+      [
+        [0, 0],
+        [3, 4],
+        [3, 2],
+      ],
+      3,
+    ],
+  ];
+  for (const [why, before, v2] of cases) {
+    world.replicaSets = world.replicaSets.map((each, i) => {
+      const [replicas = 0, availableReplicas = 0] = before[i] ?? [];
+      return { ...each, spec: { selector: {}, ...each.spec, replicas }, status: { replicas, availableReplicas } };
+    });
+    world.sync();
+    t.same(world.sizes, { v1: 0, v2, v3: 3 }, why);
+  }
+  t.end();
+});
+
+await t.test('max-replicas is not updated in a ReplicaSet that keeps its size', (t) => {
+  const surging = (maxSurge: number) => ({ type: 'RollingUpdate', rollingUpdate: { maxSurge, maxUnavailable: 0 } });
+  const world = new World({ strategy: surging(2) });
+  world.settle();
+  world.change({ template: template('v2') });
+  world.settle(stuck);
+  world.change({ strategy: surging(1) });
+  t.same(world.sync().update, []);
+  t.end();
+});
+
+await t.test('a complete rollout stays complete when its revision annotation is removed', (t) => {
+  const world = new World();
+  world.settle();
+  world.annotate({});
+  world.settle(() => 1);
+  t.equal(world.progressing()?.reason, 'NewReplicaSetAvailable');
+  t.end();
+});
+
+await t.test('the rollback annotation restores the template and annotations of a revision', (t) => {
+  for (const [revision, image, event] of [
+    ['0', 'v2', 'Rolled back deployment "web" to revision 2'],
+    ['1', 'v1', 'Rolled back deployment "web" to revision 1'],
+    ['3', 'v3', 'The rollback revision contains the same template as current deployment "web"'],
+    ['9', 'v3', 'Unable to find the revision to rollback to.'],
+  ] as const) {
+    const world = new World();
+    for (const cause of ['v1', 'v2', 'v3']) {
+      world.change({ template: template(cause) });
+      world.annotate({ cause });
+      world.settle();
+    }
+    world.annotate({ cause: 'v3', 'deprecated.deployment.rollback.to': revision });
+    world.settle();
+    t.ok(world.events.includes(event), event);
+    t.same(world.deployment.spec?.template, template(image));
+    t.same(world.deployment.metadata.annotations, {
+      cause: image,
+      'deployment.kubernetes.io/revision': image === 'v3' ? '3' : '4',
+    });
+  }
   t.end();
 });

@@ -1,10 +1,12 @@
 import t from '@naru/testkit/tap';
 import {
   findCondition,
+  formatTime,
   newControllerRef,
   pods,
   replicaSets,
   selectorFromSet,
+  type OwnerReference,
   type Pod,
   type ReplicaSet,
   type Stored,
@@ -36,6 +38,7 @@ interface PodFacts {
   readonly ready?: boolean;
   readonly readySince?: string;
   readonly restarts?: number;
+  readonly sidecarRestarts?: number;
   readonly created?: string;
   readonly cost?: string;
 }
@@ -55,11 +58,12 @@ function pod(name: string, facts: PodFacts = {}): Stored<Pod> {
         ? {}
         : { annotations: { 'controller.kubernetes.io/pod-deletion-cost': facts.cost } }),
     },
-    spec: { containers: [], nodeName: node },
+    spec: { containers: [], initContainers: [{ name: 's', restartPolicy: 'Always' }], nodeName: node },
     status: {
       phase,
       conditions: [{ type: 'Ready', status: ready ? 'True' : 'False', lastTransitionTime: readySince }],
       containerStatuses: [{ name: 'c', image: '', imageID: '', ready, restartCount: restarts }],
+      initContainerStatuses: [{ name: 's', image: '', imageID: '', ready, restartCount: facts.sidecarRestarts ?? 0 }],
     },
   };
 }
@@ -101,7 +105,8 @@ await t.test('pods to be deleted are ranked as upstream ranks them', (t) => {
     ['not ready', pod('x', { ready: false, restarts: 0 }), pod('y', { restarts: 9 })],
     ['cheap', pod('x', { cost: '-5' }), pod('y')],
     ['cheaper', pod('x'), pod('y', { cost: '10', readySince: '2026-01-01T23:59:59Z' })],
-    ['no valid cost', pod('x', { cost: '-1' }), pod('y', { cost: '-05' })],
+    ['a negative cost may have leading zeros', pod('x', { cost: '-05' }), pod('y', { cost: '-1' })],
+    ['a cost with a plus sign is invalid', pod('x', { cost: '+5' }), pod('y', { cost: '1' })],
     [
       'on a node with many of its kind',
       pod('x', { node: 'full' }),
@@ -113,6 +118,9 @@ await t.test('pods to be deleted are ranked as upstream ranks them', (t) => {
     ],
     ['ready for a short time', pod('x', { readySince: '2026-01-01T23:59:00Z' }), pod('y')],
     ['often restarted', pod('x', { restarts: 2 }), pod('y', { restarts: 1 })],
+    ['sidecar often restarted', pod('x', { sidecarRestarts: 2 }), pod('y', { sidecarRestarts: 1 })],
+    ['restarts before those of sidecars', pod('x', { restarts: 1 }), pod('y', { sidecarRestarts: 9 })],
+    ['ready without a time', pod('x', { readySince: '' }), pod('y')],
     ['young', pod('x', { created: '2026-01-01T23:59:00Z' }), pod('y')],
     [
       'about equally old: by uid',
@@ -416,7 +424,7 @@ await t.test('a pod becomes available exactly minReadySeconds after it became re
   t.equal(availableAfter(10_000), 1);
 });
 
-await t.test('a failure with a new reason replaces the ReplicaFailure condition, and success removes it', async (t) => {
+await t.test('the ReplicaFailure condition keeps its first reason until success removes it', async (t) => {
   const other = { type: 'Other', status: 'True' };
   const failed = { type: 'ReplicaFailure', status: 'True', reason: 'FailedCreate', message: 'first' };
   const conditionsAfter = (reason?: 'FailedCreate' | 'FailedDelete'): unknown =>
@@ -427,9 +435,76 @@ await t.test('a failure with a new reason replaces the ReplicaFailure condition,
       { ms: 0, time },
     ).conditions;
   t.same(conditionsAfter('FailedCreate'), [failed, other]);
-  t.same(conditionsAfter('FailedDelete'), [
-    other,
-    { ...failed, reason: 'FailedDelete', message: 'second', lastTransitionTime: time },
-  ]);
+  t.same(conditionsAfter('FailedDelete'), [failed, other]);
   t.same(conditionsAfter(), [other]);
+});
+
+const inDefault = { namespace: 'default' };
+
+/** Starts the controller with the ReplicaSet `web`, which adopts these pods. */
+async function startWith(adopted: readonly Stored<Pod>[], ownerReferences: OwnerReference[] = []): Promise<Running> {
+  const running = await Running.start((context) => [new ReplicaSetController(context, replicaSetKind, 1)]);
+  for (const each of adopted) await running.client.create(pods, each);
+  await settle();
+  await running.client.create(replicaSets, { ...replicaSet, metadata: { ...replicaSet.metadata, ownerReferences } });
+  await settle();
+  return running;
+}
+
+async function changeSpec({ client }: Running, spec: object): Promise<void> {
+  await client.patch(replicaSets, 'web', 'merge', { spec }, inDefault);
+  await settle();
+}
+
+function refusePods({ server }: Running, refused: string): void {
+  server.reactor = ({ method, path }, response) => {
+    if (method !== refused || !path.includes('/pods')) return false;
+    response.writeHead(403, { 'content-type': 'application/json' });
+    response.end(JSON.stringify({ kind: 'Status', reason: 'Forbidden', code: 403, message: 'denied' }));
+    return true;
+  };
+}
+
+await t.test('only a ReplicaSet with a controller deletes from the fullest node first', async (t) => {
+  const deployment = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web', uid: 'd', controller: true };
+  for (const [owners, left] of [
+    [[], ['a', 'b']],
+    [[deployment], ['b', 'c']],
+  ] as const) {
+    const three = [pod('a', { restarts: 1 }), pod('b'), pod('c', { node: 'n2', restarts: 2 })];
+    await using running = await startWith(three, [...owners]);
+    await changeSpec(running, { replicas: 2 });
+    t.same(
+      (await running.pods()).map(({ metadata }) => metadata.name),
+      left,
+    );
+  }
+});
+
+await t.test('terminatingReplicas counts only the pods that the selector matches', async (t) => {
+  await using running = await startWith([pod('a'), pod('b'), pod('c')]);
+  const { client, server } = running;
+  server.podsEndGracefully = true;
+  for (const name of ['a', 'b']) await client.delete(pods, name, inDefault);
+  await client.patch(pods, 'a', 'merge', { metadata: { labels: { app: 'other' } } }, inDefault);
+  await settle();
+  t.equal((await client.get(replicaSets, 'web', inDefault)).status?.terminatingReplicas, 1);
+});
+
+await t.test('a refused deletion is reported, and its retries do not delay availableReplicas', async (t) => {
+  await using running = await startWith([
+    pod('a', { ready: false }),
+    pod('b', { ready: false }),
+    pod('c', { ready: false }),
+  ]);
+  const { client, clock } = running;
+  refusePods(running, 'DELETE');
+  await changeSpec(running, { replicas: 2, minReadySeconds: 5 });
+  await clock.advance(60_000);
+  await running.report(pod('a'), pod('a', { readySince: formatTime(clock.now()) }).status ?? {});
+  await clock.advance(6000);
+  t.match((await client.get(replicaSets, 'web', inDefault)).status, {
+    availableReplicas: 1,
+    conditions: [{ reason: 'FailedDelete', message: 'unable to delete pods: denied' }],
+  });
 });

@@ -122,6 +122,10 @@ export class DeploymentController extends KeyedLoop {
   async #applyPlan(deployment: Stored<Deployment>, plan: DeploymentPlan, signal: AbortSignal): Promise<void> {
     const { client } = this.context;
     const { namespace } = deployment.metadata;
+    if (plan.rollback !== undefined) {
+      await client.update(deployments, plan.rollback.deployment, { namespace, signal });
+      this.#recorder.event(deployment, plan.rollback.event);
+    }
     if (plan.create !== undefined && !(await this.#create(deployment, plan.create, signal))) return;
     for (const replicaSet of plan.update) await client.update(replicaSets, replicaSet, { namespace, signal });
     for (const event of plan.events) this.#recorder.event(deployment, { type: 'Normal', ...event });

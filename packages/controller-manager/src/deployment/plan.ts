@@ -42,6 +42,7 @@ import {
   templateHash,
   withReplicasAnnotations,
 } from './plan/revision.ts';
+import { planRollback, rollbackRevisionOf, type Rollback } from './plan/rollback.ts';
 import { isScalingEvent, planScaling } from './plan/scaling.ts';
 
 interface ObservedDeployment {
@@ -68,6 +69,8 @@ export interface DeploymentPlan {
   /** Undefined if the status is up to date. */
   readonly status: DeploymentStatus | undefined;
   readonly requeueAfterMs: number | undefined;
+  /** Set only if the plan has no other write. */
+  readonly rollback?: Rollback;
 }
 
 export function planDeployment(observed: ObservedDeployment): DeploymentPlan {
@@ -100,10 +103,14 @@ class Planner {
     const { deployment, now } = this.#observed;
     const { spec, metadata } = deployment;
     if (metadata.deletionTimestamp !== undefined) {
+      this.#syncRevision();
       this.#status = calculateStatus(deployment, this.#status, this.#all, this.#new, now);
       return this.#result();
     }
     this.#checkPaused();
+    this.#syncRevision();
+    const rollbackTo = rollbackRevisionOf(deployment);
+    if (spec?.paused !== true && rollbackTo !== undefined) return this.#rollBack(rollbackTo);
     if (spec?.paused === true || isScalingEvent(deployment, this.#all)) this.#scale();
     else if (isRollingUpdate(deployment)) this.#rolling();
     else this.#recreate();
@@ -145,28 +152,34 @@ class Planner {
     else if (!paused && noted) this.#setCondition('Unknown', reasons.resumed, 'Deployment is resumed');
   }
 
+  /** The current template becomes a revision first. Those writes cause the sync that rolls back. */
+  #rollBack(revision: bigint): DeploymentPlan {
+    if (this.#new === undefined) this.#createNew();
+    const plan = this.#result();
+    const hasWrites = (plan.create ?? plan.update[0] ?? plan.revision ?? plan.status) !== undefined;
+    return hasWrites ? plan : { ...plan, rollback: planRollback(this.#deployment, this.#all, revision) };
+  }
+
   #scale(): void {
-    this.#syncRevision();
     for (const { replicaSet, size } of planScaling(this.#deployment, this.#new, this.#old))
       this.#resize(replicaSet, size);
-    if (this.#deployment.spec?.paused === true) this.#cleanUp();
+    // A pending rollback may need any old revision.
+    if (this.#deployment.spec?.paused === true && rollbackRevisionOf(this.#deployment) === undefined) this.#cleanUp();
     this.#status = calculateStatus(this.#deployment, this.#status, this.#all, this.#new, this.#observed.now);
   }
 
   #rolling(): void {
-    this.#syncRevision();
     if (this.#new === undefined) this.#createNew();
     if (!this.#reconcileNew() && !this.#reconcileOld() && isComplete(this.#deployment, this.#status)) this.#cleanUp();
     this.#syncRollout();
   }
 
   #recreate(): void {
-    this.#syncRevision();
     const active = this.#old.filter((each) => sizeOf(each) > 0);
     for (const each of active) this.#resize(each, 0);
     if (active.length === 0 && !this.#oldPodsRunning()) {
       if (this.#new === undefined) this.#createNew();
-      if (this.#new !== undefined) this.#resize(this.#new, replicasOf(this.#deployment));
+      this.#reconcileNew();
       if (isComplete(this.#deployment, this.#status)) this.#cleanUp();
     }
     this.#syncRollout();
@@ -197,7 +210,11 @@ class Planner {
     const condition = findCondition(this.#status.conditions, 'Progressing');
     // If the status write after the ReplicaSet's creation was lost, the condition still reports the previous rollout as complete.
     // In that case the ReplicaSet already has its revision, whereas a rollback assigns a new one.
-    const wasStarted = this.#revision !== undefined && this.#revision === found.metadata.annotations?.[REVISION];
+    // `kubectl replace` only drops the Deployment's annotation.
+    const wasStarted =
+      this.#revision !== undefined &&
+      this.#revision === found.metadata.annotations?.[REVISION] &&
+      this.#deployment.metadata.annotations?.[REVISION] !== undefined;
     const isOutdated = wasStarted && condition?.reason === reasons.newReplicaSetAvailable;
     if (hasProgressDeadline(this.#deployment) && (condition === undefined || isOutdated))
       this.#setCondition('True', reasons.foundNewReplicaSet, `Found new replica set "${found.metadata.name}"`);
@@ -253,7 +270,7 @@ class Planner {
     const size = sizeOf(found);
     if (size === replicas) return false;
     const next = size > replicas ? replicas : newReplicaSetSize(this.#deployment, this.#all, size);
-    return this.#resize(found, next);
+    return next !== size && this.#resize(found, next);
   }
 
   /** Scales down old ReplicaSets as far as maxUnavailable allows. Unhealthy replicas go first, as they cost no availability. */
@@ -263,16 +280,20 @@ class Planner {
     const newUnavailable = sizeOf(this.#new) - (this.#new?.status?.availableReplicas ?? 0);
     const most = totalSize(this.#all) - minAvailable - newUnavailable;
     if (most <= 0) return false;
+    // A ReplicaSet that is scaled to zero may still report available pods, but they are about to be deleted.
+    const active = this.#old.filter((each) => sizeOf(each) > 0);
+    let left = totalOf(active, 'availableReplicas') + (this.#new?.status?.availableReplicas ?? 0) - minAvailable;
     let scaledDown = 0;
-    for (const each of this.#old) {
+    for (const each of active) {
       if (scaledDown >= most) break;
       const unhealthy = sizeOf(each) - (each.status?.availableReplicas ?? 0);
-      if (sizeOf(each) === 0 || unhealthy <= 0) continue;
+      // Its status does not reflect the previous step yet.
+      if (unhealthy < 0) return false;
+      if (unhealthy === 0) continue;
       const count = Math.min(most - scaledDown, unhealthy);
       this.#resize(each, sizeOf(each) - count);
       scaledDown += count;
     }
-    let left = totalOf(this.#all, 'availableReplicas') - minAvailable;
     for (const each of this.#old) {
       if (left <= 0) break;
       const count = Math.min(sizeOf(each), left);

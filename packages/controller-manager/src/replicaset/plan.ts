@@ -1,7 +1,6 @@
 /** Plans the pod creations, deletions and status of a ReplicaSet or ReplicationController. */
 import {
   findCondition,
-  parseTime,
   selectorFromSet,
   type Pod,
   type PodTemplateSpec,
@@ -10,7 +9,8 @@ import {
   type Stored,
 } from '@naru/api';
 import { withoutZeros } from '../without-zeros.ts';
-import { isPodAvailable, isPodReady, nextAvailableMs, readySinceMs } from '../pod/plan/pod-state.ts';
+import { byProgress, byStability } from '../pod/plan/deletion-order.ts';
+import { isPodAvailable, isPodReady, nextAvailableMs } from '../pod/plan/pod-state.ts';
 
 /** Maximum number of pods created or deleted per sync (upstream's value). */
 export const BURST_REPLICAS = 500;
@@ -54,12 +54,10 @@ export function planReplicas(
   return { type: 'delete', pods: rankForDeletion(active, relatedByNode(), nowMs).slice(0, count) };
 }
 
-const phaseRank: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Running: 2 };
-
 /** Parses the pod-deletion-cost annotation as an int32. Returns 0 if it is missing or invalid. */
 function deletionCost(pod: Stored<Pod>): number {
   const text = pod.metadata.annotations?.['controller.kubernetes.io/pod-deletion-cost'];
-  if (text === undefined || !/^(0|[+-]?[1-9]\d*)$/u.test(text)) return 0;
+  if (text === undefined || !/^[-1-9]\d*$/u.test(text)) return 0;
   const cost = Number(text);
   return cost >= -(2 ** 31) && cost < 2 ** 31 ? cost : 0;
 }
@@ -68,17 +66,6 @@ function deletionCost(pod: Stored<Pod>): number {
 function logarithmicAge(sinceMs: number, nowMs: number): number {
   const ageNs = (nowMs - sinceMs) * 1e6;
   return ageNs > 0 ? Math.floor(Math.log2(ageNs)) : -1;
-}
-
-function compareAges(a: Stored<Pod>, b: Stored<Pod>, sinceA: number, sinceB: number, nowMs: number): number {
-  if (sinceA === sinceB) return 0;
-  const difference = logarithmicAge(sinceA, nowMs) - logarithmicAge(sinceB, nowMs);
-  if (difference !== 0) return difference;
-  return a.metadata.uid < b.metadata.uid ? -1 : 1;
-}
-
-function maxRestarts(pod: Stored<Pod>): number {
-  return Math.max(0, ...(pod.status?.containerStatuses ?? []).map(({ restartCount }) => restartCount));
 }
 
 /**
@@ -91,27 +78,18 @@ export function rankForDeletion(
   nowMs: number,
 ): readonly Stored<Pod>[] {
   const related = (pod: Stored<Pod>): number => relatedByNode.get(pod.spec?.nodeName ?? '') ?? 0;
-  return pods.toSorted((a, b) => {
-    const assigned = Number((a.spec?.nodeName ?? '') !== '') - Number((b.spec?.nodeName ?? '') !== '');
-    if (assigned !== 0) return assigned;
-    const phase = (phaseRank[a.status?.phase ?? 'Pending'] ?? 0) - (phaseRank[b.status?.phase ?? 'Pending'] ?? 0);
-    if (phase !== 0) return phase;
-    const ready = Number(isPodReady(a)) - Number(isPodReady(b));
-    if (ready !== 0) return ready;
-    const cost = deletionCost(a) - deletionCost(b);
-    if (cost !== 0) return cost;
-    const colocated = related(b) - related(a);
-    if (colocated !== 0) return colocated;
-    const [readyA, readyB] = [readySinceMs(a), readySinceMs(b)];
-    if (readyA !== undefined && readyB !== undefined) {
-      const age = compareAges(a, b, readyA, readyB, nowMs);
-      if (age !== 0) return age;
-    }
-    const restarts = maxRestarts(b) - maxRestarts(a);
-    if (restarts !== 0) return restarts;
-    const created = [parseTime(a.metadata.creationTimestamp), parseTime(b.metadata.creationTimestamp)] as const;
-    return compareAges(a, b, created[0], created[1], nowMs);
-  });
+  return pods.toSorted(
+    (a, b) =>
+      byProgress(a, b) ||
+      deletionCost(a) - deletionCost(b) ||
+      related(b) - related(a) ||
+      byStability(
+        a,
+        b,
+        (sinceA, sinceB) =>
+          logarithmicAge(sinceA, nowMs) - logarithmicAge(sinceB, nowMs) || (a.metadata.uid < b.metadata.uid ? -1 : 1),
+      ),
+  );
 }
 
 /** Why the last attempt to create or delete pods failed. */
@@ -157,13 +135,12 @@ type Conditions = NonNullable<ReplicaSetStatus['conditions']>;
 
 function planConditions(old: Conditions, failure: ReplicaFailure | undefined, time: string): Conditions {
   const present = findCondition(old, 'ReplicaFailure');
-  const others = old.filter(({ type }) => type !== 'ReplicaFailure');
-  if (failure === undefined) return present === undefined ? old : others;
-  // An ongoing failure keeps its transition time and first message.
-  if (present?.status === 'True' && present.reason === failure.reason) return old;
+  if (failure === undefined) return present === undefined ? old : old.filter(({ type }) => type !== 'ReplicaFailure');
+  // An ongoing failure keeps its transition time and its first reason and message.
+  if (present !== undefined) return old;
   const { reason, message } = failure;
   const condition = { type: 'ReplicaFailure', status: 'True', reason, message, lastTransitionTime: time };
-  return [...others, condition];
+  return [...old, condition];
 }
 
 /** Delay until the next ready pod passes minReadySeconds. No watch event signals that. */

@@ -4,6 +4,8 @@ import {
   formatTime,
   isBeingDeleted,
   keyOf,
+  namespaceOf,
+  pods,
   splitKey,
   type KubeObject,
   type Pod,
@@ -14,6 +16,7 @@ import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { controllerIndex } from '../ownership/claim.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
@@ -58,7 +61,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
       expectations: this.#expectations,
       enqueue: (key) => this.#enqueueBatched(key),
     });
-    this.#owned.informer.addHandlers({
+    context.informers.informer(pods, { indexers: labelIndex }).addHandlers({
       updated: (pod, old) => {
         const owner = isPodReady(pod) && !isPodReady(old) ? this.#owned.ownerOf(pod) : undefined;
         if (owner === undefined) return;
@@ -82,10 +85,10 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
         this.queue.add(keyOf(sibling));
   }
 
-  /** The owner and the others with the same controller, such as a Deployment's old and new ReplicaSets. */
+  /** All owners with this one's controller, such as a Deployment's old and new ReplicaSets. None if it has no controller. */
   #withSiblings(owner: Stored<T>): readonly Stored<T>[] {
     const uid = controllerOf(owner)?.uid;
-    return uid === undefined ? [owner] : this.#owners.byIndex('controller', uid);
+    return uid === undefined ? [] : this.#owners.byIndex('controller', uid);
   }
 
   #enqueueBatched(key: string): void {
@@ -107,7 +110,8 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     let failure: ReplicaFailure | undefined;
     if (satisfied && !isBeingDeleted(owner)) failure = await this.#manageReplicas(key, owner, view, active, signal);
     const terminating = this.#kind.countsTerminating
-      ? this.#owned.of(owner).filter(isPodTerminating).length
+      ? this.#owned.of(owner).filter((pod) => isPodTerminating(pod) && view.selector.matches(pod.metadata.labels))
+          .length
       : undefined;
     const nowMs = this.context.clock.now();
     const status = planStatus(view, { active, terminating }, failure, { ms: nowMs, time: formatTime(nowMs) });
@@ -115,8 +119,11 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
       const options = { namespace, subresource: 'status', signal };
       await unlessGone(this.context.client.update(this.#kind.resource, this.#kind.withStatus(owner, status), options));
     }
-    if (failure !== undefined) throw failure.error;
-    return { requeueAfterMs: availabilityRequeueMs(view, active, nowMs) };
+    const requeueAfterMs = availabilityRequeueMs(view, active, nowMs);
+    if (failure === undefined) return { requeueAfterMs };
+    // The retry of a lasting failure, such as an exceeded quota, can be minutes away.
+    if (requeueAfterMs !== undefined) this.queue.addAfter(key, requeueAfterMs);
+    throw failure.error;
   }
 
   async #manageReplicas(
@@ -141,16 +148,21 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
       case 'delete': {
         this.#podControl.expect(owner, { create: 0, remove: plan.pods });
         const { error } = await this.#podControl.delete(owner, key, plan.pods, signal);
-        return error === undefined ? undefined : { reason: 'FailedDelete', message: messageOf(error), error };
+        if (error === undefined) return undefined;
+        return { reason: 'FailedDelete', message: `unable to delete pods: ${messageOf(error)}`, error };
       }
       default:
         return plan satisfies never;
     }
   }
 
-  /** Counts, per node, the active pods of this owner and its siblings. */
+  /** Counts, per node, the active pods that this owner and its siblings select. */
   #relatedByNode(owner: Stored<T>): ReadonlyMap<string, number> {
-    const related = this.#withSiblings(owner).flatMap((sibling) => this.#owned.of(sibling).filter(isPodActive));
+    const related = new Set(
+      this.#withSiblings(owner).flatMap((sibling) =>
+        selectedBy(this.#owned.informer, namespaceOf(sibling), this.#kind.view(sibling).selector).filter(isPodActive),
+      ),
+    );
     const counts = new Map<string, number>();
     for (const { spec } of related) counts.set(spec?.nodeName ?? '', (counts.get(spec?.nodeName ?? '') ?? 0) + 1);
     return counts;

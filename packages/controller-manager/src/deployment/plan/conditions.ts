@@ -82,8 +82,8 @@ export function calculateStatus(
       availableReplicas,
       unavailableReplicas: Math.max(0, totalSize(all) - availableReplicas),
     }),
-    // Omitted unless every ReplicaSet reports it.
-    ...(all.every(({ status }) => status?.terminatingReplicas !== undefined)
+    // Omitted unless every ReplicaSet reports it. One that has never been synced has no pods.
+    ...(all.every(({ status }) => status?.terminatingReplicas !== undefined || (status?.observedGeneration ?? 0) === 0)
       ? { terminatingReplicas: totalOf(all, 'terminatingReplicas') }
       : {}),
     ...(status.collisionCount === undefined ? {} : { collisionCount: status.collisionCount }),
@@ -184,7 +184,8 @@ function replicaFailure(
     const found = findCondition(status?.conditions, 'ReplicaFailure');
     if (found === undefined) continue;
     const { status: truth, reason = '', message = '', lastTransitionTime } = found;
-    return { status: truth, reason, message, ...(lastTransitionTime === undefined ? {} : { lastTransitionTime }) };
+    const times = lastTransitionTime === undefined ? {} : { lastTransitionTime, lastUpdateTime: lastTransitionTime };
+    return { status: truth, reason, message, ...times };
   }
   return undefined;
 }

@@ -18,17 +18,18 @@ export const REVISION = wellKnownAnnotations.deploymentRevision;
 const REVISION_HISTORY = 'deployment.kubernetes.io/revision-history';
 export const DESIRED_REPLICAS = 'deployment.kubernetes.io/desired-replicas';
 export const MAX_REPLICAS = 'deployment.kubernetes.io/max-replicas';
+export const ROLLBACK_TO = 'deprecated.deployment.rollback.to';
 /** Maximum length of the revision history annotation, in characters (upstream's value). */
 const REVISION_HISTORY_LENGTH_MAX = 2000;
 
 /** Annotations that are not copied from a Deployment to its ReplicaSets. */
-const notCopied: ReadonlySet<string> = new Set([
+export const notCopied: ReadonlySet<string> = new Set([
   wellKnownAnnotations.lastApplied,
   REVISION,
   REVISION_HISTORY,
   DESIRED_REPLICAS,
   MAX_REPLICAS,
-  'deprecated.deployment.rollback.to',
+  ROLLBACK_TO,
 ]);
 
 /** The value of the pod-template-hash label. It depends only on the template and the collision count. */
@@ -37,7 +38,7 @@ export function templateHash(template: PodTemplateSpec, collisionCount: number |
   return safeEncodeString(String(fnv32a(text)));
 }
 
-function withoutHash(template: PodTemplateSpec): PodTemplateSpec {
+export function withoutHash(template: PodTemplateSpec): PodTemplateSpec {
   const { metadata, ...rest } = template;
   const { labels, ...others } = metadata ?? {};
   const { [HASH_LABEL]: _, ...plain } = labels ?? {};
@@ -71,7 +72,7 @@ export function findNewReplicaSet(
 }
 
 /** Parses a revision annotation as an int64. Returns undefined if it is invalid. */
-function parseRevision(text: string): bigint | undefined {
+export function parseRevision(text: string): bigint | undefined {
   if (!/^[+-]?\d{1,19}$/u.test(text)) return undefined;
   const revision = BigInt(text.replace('+', ''));
   return BigInt.asIntN(64, revision) === revision ? revision : undefined;

@@ -5,7 +5,7 @@ import { byCreation, DESIRED_REPLICAS, MAX_REPLICAS } from './revision.ts';
 
 function annotatedNumber({ metadata }: Named<ReplicaSet>, annotation: string): number | undefined {
   const text = metadata.annotations?.[annotation];
-  return text !== undefined && /^\d+$/u.test(text) ? Number(text) : undefined;
+  return text !== undefined && /^\d+$/u.test(text) && Number(text) < 2 ** 31 ? Number(text) : undefined;
 }
 
 /** Whether `spec.replicas` differs from the desired-replicas annotation of an active ReplicaSet. */
@@ -23,7 +23,7 @@ function isSaturated(deployment: Stored<Deployment>, newReplicaSet: Named<Replic
   return (
     sizeOf(newReplicaSet) === replicas &&
     annotatedNumber(newReplicaSet, DESIRED_REPLICAS) === replicas &&
-    newReplicaSet.status?.availableReplicas === replicas
+    (newReplicaSet.status?.availableReplicas ?? 0) === replicas
   );
 }
 

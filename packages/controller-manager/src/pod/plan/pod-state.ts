@@ -1,4 +1,4 @@
-import { findCondition, isTerminalPhase, parseTime, type Pod } from '@naru/api';
+import { findCondition, isSidecar, isTerminalPhase, parseTime, type Pod } from '@naru/api';
 
 /** Whether the pod's phase is Succeeded or Failed. */
 export function isPodTerminal(pod: Pod): boolean {
@@ -48,6 +48,13 @@ export function nextAvailableMs(pods: readonly Pod[], minReadySeconds: number, n
     if (next === undefined || waitMs < next) next = waitMs;
   }
   return next;
+}
+
+type ContainerStatus = NonNullable<NonNullable<Pod['status']>['containerStatuses']>[number];
+
+export function sidecarStatuses({ spec, status }: Pod): readonly ContainerStatus[] {
+  const names = new Set(spec?.initContainers?.filter(isSidecar).map(({ name }) => name));
+  return (status?.initContainerStatuses ?? []).filter(({ name }) => names.has(name));
 }
 
 /** The pod's finish time: from its container statuses, else from when it became unready, else from its deletion. */
