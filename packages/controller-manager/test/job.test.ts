@@ -1,11 +1,12 @@
 import t from '@naru/testkit/tap';
-import { findCondition, hasFinalizer, jobs, pods, type Job, type Pod } from '@naru/api';
+import { findCondition, formatTime, hasFinalizer, jobs, pods, type Job, type Pod } from '@naru/api';
 import { backoffLeftMs, nextBackoff, noBackoff } from '../src/job/plan/backoff.ts';
 import { indexOf, IndexSet, parseIndexes } from '../src/job/plan/indexes.ts';
 import { isFinished, TRACKING_FINALIZER, type JobSpec } from '../src/job/plan.ts';
 import { JobController } from '../src/job/job-controller.ts';
 import { matchPodFailurePolicy } from '../src/job/plan/pod-failure-policy.ts';
 import { metSuccessRule } from '../src/job/plan/success-policy.ts';
+import { finishedMs } from '../src/pod/plan/pod-state.ts';
 import { pod } from './pods.ts';
 import { Running } from './running.ts';
 
@@ -91,7 +92,10 @@ await t.test('runs `parallelism` pods at a time until `completions` have succeed
   t.equal(status.completionTime, findCondition(status.conditions, 'Complete')?.lastTransitionTime);
   t.notOk((await running.pods()).some((pod) => hasFinalizer(pod, TRACKING_FINALIZER)));
   t.ok((await running.reasons('j')).includes('Completed'));
-  t.match(await running.context.registry.metrics(), /job_controller_jobs_finished_total\{.*result="succeeded".*\} 1/u);
+  t.match(
+    await running.context.registry.metrics(),
+    /job_controller_jobs_finished_total\{.*result="succeeded",reason="CompletionsReached"\} 1/u,
+  );
 });
 
 await t.test('no work is done twice while the watch of Jobs is behind that of pods', async (t) => {
@@ -428,4 +432,117 @@ await t.test('an onExitCodes rule matches only containers that failed, and only 
       `${JSON.stringify(rule)} with exit code ${exitCode}`,
     );
   }
+});
+
+const containerStatus = (name: string, facts: object) => ({
+  name,
+  image: 'i',
+  imageID: '',
+  ready: false,
+  restartCount: 0,
+  ...facts,
+});
+
+function refuse({ server }: Running, refused: string): void {
+  server.reactor = ({ method, path }, response) =>
+    method === refused && path.includes('/pods') && response.writeHead(403).end().writableEnded;
+}
+
+await t.test(
+  'lower parallelism deletes the pod that is ready for the least time, whatever its deletion cost',
+  async (t) => {
+    await using world = await JobWorld.start({ parallelism: 2 });
+    const { running } = world;
+    const both = await world.untilActive(2);
+    for (const [i, each] of both.entries()) {
+      const lastTransitionTime = formatTime(running.clock.now() - 100_000 + i * 1000);
+      const metadata = { annotations: { 'controller.kubernetes.io/pod-deletion-cost': String(i) } };
+      await running.client.patch(pods, each.metadata.name ?? '', 'merge', { metadata }, { namespace });
+      await running.report(each, {
+        phase: 'Running',
+        conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }],
+      });
+    }
+    await world.untilStatus(({ ready }) => ready === 2);
+    await world.change({ parallelism: 1 });
+    t.equal((await world.untilActive(1))[0]?.metadata.name, both[0]?.metadata.name);
+  },
+);
+
+await t.test(
+  'with restartPolicy OnFailure, the restarts of a terminating pod count against backoffLimit',
+  async (t) => {
+    const template = { metadata: { labels: { job: 'j' } }, spec: { containers: [], restartPolicy: 'OnFailure' } };
+    await using world = await JobWorld.start({ backoffLimit: 2, template });
+    const { running } = world;
+    for (const each of await world.untilActive(1)) {
+      await running.client.delete(pods, each.metadata.name ?? '', { namespace });
+      await running.report(each, { phase: 'Running', containerStatuses: [containerStatus('c', { restartCount: 2 })] });
+    }
+    const { conditions } = await world.untilStatus(({ failed }) => failed === 1);
+    t.equal(findCondition(conditions, 'FailureTarget')?.reason, 'BackoffLimitExceeded');
+  },
+);
+
+await t.test('a pod has finished when its last sidecar has', (t) => {
+  const ended = (name: string, ms: number) =>
+    containerStatus(name, { state: { terminated: { exitCode: 1, finishedAt: formatTime(ms) } } });
+  const spec = { containers: [], initContainers: [{ name: 'sidecar', restartPolicy: 'Always' }] };
+  const status = { containerStatuses: [ended('c', 1000)], initContainerStatuses: [ended('sidecar', 9000)] };
+  t.equal(finishedMs({ ...pod('p'), spec, status }), 9000);
+  t.end();
+});
+
+await t.test('a Job whose pods are refused retries every minute', async (t) => {
+  await using world = await JobWorld.start({ suspend: true });
+  const { running } = world;
+  refuse(running, 'POST');
+  await world.change({ suspend: false });
+  await running.clock.advance(700_000);
+  running.server.reactor = undefined;
+  await running.clock.advance(60_000);
+  t.equal((await world.active()).length, 1);
+});
+
+await t.test('a Job whose pods are refused fails at its deadline', async (t) => {
+  await using world = await JobWorld.start({ suspend: true, activeDeadlineSeconds: 100 });
+  refuse(world.running, 'POST');
+  await world.change({ suspend: false });
+  await world.running.clock.advance(101_000);
+  t.equal(findCondition((await world.job()).status?.conditions, 'Failed')?.reason, 'DeadlineExceeded');
+});
+
+await t.test('an ignored failure extends the backoff once although its finalizer cannot be removed', async (t) => {
+  const rules = [{ action: 'Ignore', onExitCodes: { operator: 'In', values: [7] } }];
+  await using world = await JobWorld.start({ podFailurePolicy: { rules } });
+  const { running } = world;
+  for (const each of await world.untilActive(1)) await running.end(each, 7);
+  refuse(running, 'PATCH');
+  await running.clock.advance(2000);
+  running.server.reactor = undefined;
+  await running.clock.advance(12_000);
+  t.equal((await world.active()).length, 1);
+});
+
+await t.test('the pod of an unknown Job keeps the tracking finalizer until it is deleted', async (t) => {
+  await using running = await Running.start((context) => [new JobController(context)]);
+  const names = async (): Promise<string[]> => {
+    await running.clock.advance(1000);
+    return (await running.pods())
+      .filter((each) => hasFinalizer(each, TRACKING_FINALIZER))
+      .map((each) => each.metadata.name);
+  };
+  for (const [name, apiVersion] of [
+    ['batch', 'batch/v1'],
+    ['custom', 'example.com/v1'],
+  ] as const) {
+    const ownerReferences = [{ apiVersion, kind: 'Job', name: 'j', uid: 'j', controller: true }];
+    await running.client.create(pods, {
+      ...pod(name),
+      metadata: { name, namespace, ownerReferences, finalizers: [TRACKING_FINALIZER] },
+    });
+  }
+  t.same(await names(), ['batch', 'custom']);
+  for (const name of ['batch', 'custom']) await running.client.delete(pods, name, { namespace });
+  t.same(await names(), ['custom'], 'a Job of another API group tracks its own pods');
 });

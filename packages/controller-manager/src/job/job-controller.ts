@@ -36,6 +36,8 @@ import { planSettled, planStatus, type JobProgress } from './plan/status.ts';
 
 /** Pod events within this period are batched into one sync (upstream's value). */
 const BATCH_MS = 1000;
+/** A sync that keeps failing, such as on an exceeded quota, is retried at least this often (upstream's value). */
+const RETRY_MS_MAX = 60_000;
 
 /** The pod creations and deletions of one sync. */
 interface PodChanges {
@@ -128,21 +130,18 @@ export class JobController extends KeyedLoop {
     let action: SyncAction = 'reconciling';
     let failed = true;
     try {
-      const { changes, requeueAfterMs } = await this.#sync(key, job, signal);
+      const changes = await this.#sync(key, job, signal);
       ({ action } = changes);
       if (changes.error !== undefined) throw changes.error;
       failed = false;
-      return { requeueAfterMs };
+      return { requeueAfterMs: changes.requeueAfterMs };
     } finally {
+      if (failed) this.queue.addAfter(key, RETRY_MS_MAX, 'retry');
       this.#metrics.synced(job, { failed, action, seconds: (clock.monotonic() - startedMs) / 1000 });
     }
   }
 
-  async #sync(
-    key: string,
-    job: Stored<Job>,
-    signal: AbortSignal,
-  ): Promise<{ readonly changes: PodChanges; readonly requeueAfterMs: number | undefined }> {
+  async #sync(key: string, job: Stored<Job>, signal: AbortSignal): Promise<PodChanges> {
     // Check expectations before listing pods. Otherwise a pod observed in between would be missed.
     const satisfied = this.#expectations.satisfied(job);
     const pods = await this.#owned.claim(job, signal);
@@ -153,6 +152,9 @@ export class JobController extends KeyedLoop {
     const count = countPods(observed);
     const startTime = job.status?.startTime ?? (isSuspended(job) ? undefined : observed.now);
     let outcome = outcomeOf(observed, count, startTime);
+    // The deadline holds even if the rest of this sync fails.
+    const leftMs = outcome === undefined ? deadlineLeftMs(job, startTime, nowMs) : undefined;
+    if (leftMs !== undefined && leftMs > 0) this.queue.addAfter(key, leftMs);
     const managed = outcome === undefined && satisfied && !isBeingDeleted(job);
     let changes = unchanged;
     if (outcome !== undefined) changes = await this.#deleteActive(key, job, count, signal);
@@ -173,9 +175,7 @@ export class JobController extends KeyedLoop {
       managed,
     };
     await this.#track(key, observed, count, progress, signal);
-    const waits = [changes.requeueAfterMs, deadlineLeftMs(job, startTime, nowMs)];
-    const next = Math.min(...waits.filter((ms) => ms !== undefined && ms > 0).map(Number));
-    return { changes, requeueAfterMs: next === Infinity ? undefined : next };
+    return changes;
   }
 
   /** Deletes the active pods of a Job whose outcome is decided. They keep their finalizer, so they are still counted. */
@@ -237,7 +237,8 @@ export class JobController extends KeyedLoop {
     const { status, untrack } = planStatus(observed, count, progress);
     const noted = await this.#updateStatus(job, status, signal);
     if (noted === undefined) return;
-    this.#backoffs.set(key, { jobUid: job.metadata.uid, backoff: count.backoff });
+    // Without a status update, a failed pod whose finalizer cannot be removed would count again in each retry.
+    if (noted !== job) this.#backoffs.set(key, { jobUid: job.metadata.uid, backoff: count.backoff });
     const tracked = new Set(count.tracked.map(uidOf));
     const removals = await Promise.allSettled(
       untrack.map(async (pod) => {

@@ -30,7 +30,7 @@ export class JobMetrics {
     });
     this.#finished = new Counter({
       name: 'job_controller_jobs_finished_total',
-      help: 'Number of finished Jobs, by result and failure reason.',
+      help: 'Number of finished Jobs, by result and reason.',
       labelNames: ['completion_mode', 'result', 'reason'],
       registers,
     });
@@ -76,9 +76,7 @@ export class JobMetrics {
   }
 
   finished(job: Stored<Job>, { type, reason }: Outcome): void {
-    const failed = type === 'Failed';
-    const labels = { result: failed ? 'failed' : 'succeeded', reason: failed ? reason : '' };
-    this.#finished.inc({ completion_mode: modeOf(job), ...labels });
+    this.#finished.inc({ completion_mode: modeOf(job), result: type === 'Failed' ? 'failed' : 'succeeded', reason });
   }
 
   /** Records the pods and indexes that finished between two stored statuses. */

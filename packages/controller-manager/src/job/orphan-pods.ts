@@ -1,6 +1,8 @@
 import {
+  apiVersionOf,
   controllerOf,
   hasFinalizer,
+  isBeingDeleted,
   isInvalid,
   jobs,
   keyOf,
@@ -28,7 +30,10 @@ export class OrphanPods extends KeyedLoop {
     super(context, { name: 'job_orphan_pod' });
     this.#jobs = jobs;
     this.#pods = informer;
-    const changed = (pod: Stored<Pod>): void => this.check(pod);
+    // A new pod can be observed before its Job. If the Job is really gone, the garbage collector deletes or orphans the pod.
+    const changed = (pod: Stored<Pod>): void => {
+      if (isBeingDeleted(pod) || controllerOf(pod) === undefined) this.check(pod);
+    };
     informer.addHandlers({ added: changed, updated: changed });
   }
 
@@ -47,7 +52,7 @@ export class OrphanPods extends KeyedLoop {
     if (!hasFinalizer(pod, TRACKING_FINALIZER)) return false;
     const reference = controllerOf(pod);
     if (reference === undefined) return true;
-    if (reference.kind !== jobs.kind) return false;
+    if (reference.kind !== jobs.kind || reference.apiVersion !== apiVersionOf(jobs)) return false;
     const job = this.#jobs.get(namespaceOf(pod), reference.name);
     if (job?.metadata.uid !== reference.uid || job === undefined) return true;
     return isFinished(job) && externalManagerOf(job) === undefined;

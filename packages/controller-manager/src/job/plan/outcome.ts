@@ -1,6 +1,5 @@
 /** Decides whether a Job completes or fails, and with which reason. */
 import { findCondition, parseTime, type Job, type Pod, type Stored } from '@naru/api';
-import { isPodActive } from '../../pod/plan/pod-state.ts';
 import { isPodFailed, type JobCount, type ObservedJob } from './counting.ts';
 import { completionsOf, isIndexed, isSuspended } from '../plan.ts';
 import { matchPodFailurePolicy } from './pod-failure-policy.ts';
@@ -62,7 +61,8 @@ function failureByPolicy(job: Stored<Job>, pods: readonly Stored<Pod>[]): string
 /** With restartPolicy OnFailure, containers fail without failing the pod, so restarts count against the backoff limit. */
 function restartsExceed({ spec }: Stored<Job>, pods: readonly Stored<Pod>[], backoffLimit: number): boolean {
   if (spec?.template.spec?.restartPolicy !== 'OnFailure') return false;
-  const restarts = pods.filter(isPodActive).reduce((sum, pod) => sum + restartsOf(pod), 0);
+  const running = pods.filter(({ status }) => status?.phase === 'Running' || status?.phase === 'Pending');
+  const restarts = running.reduce((sum, pod) => sum + restartsOf(pod), 0);
   return restarts > 0 && restarts >= backoffLimit;
 }
 

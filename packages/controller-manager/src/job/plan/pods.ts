@@ -1,7 +1,7 @@
 /** Decides which pods a Job creates and deletes in one sync. */
 import type { Job, Pod, Stored } from '@naru/api';
+import { byProgress, byStability } from '../../pod/plan/deletion-order.ts';
 import { finishedMs } from '../../pod/plan/pod-state.ts';
-import { rankForDeletion } from '../../replicaset/plan.ts';
 import { backoffLeftMs } from './backoff.ts';
 import { allFailures, type JobCount, type ObservedJob } from './counting.ts';
 import { indexesOf, indexOf } from './indexes.ts';
@@ -24,7 +24,7 @@ export function planPods({ job, nowMs }: ObservedJob, count: JobCount): PodWork 
   const { active } = count;
   if (isSuspended(job)) return { create: [], remove: active };
   const wanted = wantedPods(job, count);
-  const remove = surplusPods(job, active, Math.max(0, active.length - wanted), nowMs).slice(0, PODS_MAX);
+  const remove = surplusPods(job, active, Math.max(0, active.length - wanted)).slice(0, PODS_MAX);
   if (remove.length > 0) return { create: [], remove };
   const waitedFor = replacesFailedOnly(job) ? count.terminating.length : 0;
   const missing = Math.min(wanted - waitedFor - active.length, PODS_MAX);
@@ -46,13 +46,8 @@ function wantedPods({ spec }: Stored<Job>, { active, succeeded }: JobCount): num
 }
 
 /** Picks at least `count` pods to delete, including all whose index is invalid or duplicated. */
-function surplusPods(
-  job: Stored<Job>,
-  active: readonly Stored<Pod>[],
-  count: number,
-  nowMs: number,
-): readonly Stored<Pod>[] {
-  const ranked = rankForDeletion(active, new Map(), nowMs);
+function surplusPods(job: Stored<Job>, active: readonly Stored<Pod>[], count: number): readonly Stored<Pod>[] {
+  const ranked = active.toSorted((a, b) => byProgress(a, b) || byStability(a, b));
   if (!isIndexed(job)) return ranked.slice(0, count);
   const kept = new Map<number, Stored<Pod>>();
   for (const pod of ranked) {

@@ -57,9 +57,11 @@ export function sidecarStatuses({ spec, status }: Pod): readonly ContainerStatus
   return (status?.initContainerStatuses ?? []).filter(({ name }) => names.has(name));
 }
 
-/** The pod's finish time: from its container statuses, else from when it became unready, else from its deletion. */
-export function finishedMs({ metadata, status }: Pod): number {
-  const ends = (status?.containerStatuses ?? []).map(({ state }) => parseTime(state?.terminated?.finishedAt));
+/** The pod's finish time: from its containers and sidecars, else from when it became unready, else from its deletion. */
+export function finishedMs(pod: Pod): number {
+  const { metadata, status } = pod;
+  const containers = [...(status?.containerStatuses ?? []), ...sidecarStatuses(pod)];
+  const ends = containers.map(({ state }) => parseTime(state?.terminated?.finishedAt));
   if (ends.length > 0 && ends.every((ms) => !Number.isNaN(ms))) return Math.max(...ends);
   const ready = findCondition(status?.conditions, 'Ready');
   const notReadyMs = ready?.status === 'False' ? parseTime(ready.lastTransitionTime) : Number.NaN;
