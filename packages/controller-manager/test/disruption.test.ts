@@ -67,6 +67,13 @@ await t.test('a budget takes the expected pods of a custom resource from its sca
   await settle();
   const { status } = await client.get(podDisruptionBudgets, 'scaled', { namespace });
   t.match(status, { expectedPods: 3, disruptionsAllowed: 1, desiredHealthy: 2, currentHealthy: 3 });
+  await client.patch(widgets, 'w', 'merge', { spec: { replicas: 4 } }, { namespace });
+  await client.patch(pods, 'a', 'merge', { metadata: { annotations: { any: 'change' } } }, { namespace });
+  t.match(
+    await statusOf(running, 'scaled'),
+    { expectedPods: 4, disruptionsAllowed: 0 },
+    'any pod update reads it again',
+  );
 
   await client.create(pods, {
     apiVersion: 'v1',

@@ -1,7 +1,6 @@
 import {
   controllerOf,
   deployments,
-  equalJson,
   formatTime,
   keyOf,
   labelSelectorFrom,
@@ -28,7 +27,6 @@ import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { labelIndex, selectedBy } from '../label-lookup.ts';
-import { isPodReady } from '../pod/plan/pod-state.ts';
 import { ScaleClient } from '../scale-client.ts';
 import { dependsOnScale, planDisruption } from './plan.ts';
 import { StaleConditionCleaner } from './stale-condition-cleaner.ts';
@@ -68,7 +66,7 @@ export class DisruptionController extends KeyedLoop {
     const selectors = new SelectorCache(this.#budgets, ({ spec }) => labelSelectorFrom(spec?.selector));
     const podChanged = (pod: Pod): void => {
       const budgets = selectors.matching(pod);
-      for (const { key } of budgets) this.queue.add(key);
+      for (const { key } of budgets) this.enqueuePaced(key);
       if (budgets.length < 2) return;
       const { namespace, name } = pod.metadata;
       const message = `Pod "${namespace}"/"${name}" matches multiple PodDisruptionBudgets.  Chose "${splitKey(budgets[0]?.key ?? '').name}" arbitrarily.`;
@@ -77,9 +75,9 @@ export class DisruptionController extends KeyedLoop {
     this.#pods.addHandlers({
       added: podChanged,
       updated: (pod, old) => {
-        if (equalJson(facts(pod), facts(old))) return;
+        // Any update counts, because no event announces a change in the scale of a custom resource.
         podChanged(pod);
-        for (const { key } of selectors.matching(old)) this.queue.add(key);
+        for (const { key } of selectors.matching(old)) this.enqueuePaced(key);
       },
       deleted: podChanged,
     });
@@ -111,6 +109,7 @@ export class DisruptionController extends KeyedLoop {
     if (budget === undefined) return {};
     const selector = labelSelectorFrom(budget.spec?.selector);
     const selected = selectedBy(this.#pods, namespace, selector);
+    this.pace(key, selected.length);
     if (selected.length === 0)
       this.#recorder.event(budget, { type: 'Normal', reason: 'NoPods', message: 'No matching pods found' });
     const nowMs = clock.now();
@@ -190,10 +189,4 @@ export class DisruptionController extends KeyedLoop {
       ? { uid: reference.uid, replicas: found.spec.replicas ?? 0 }
       : undefined;
   }
-}
-
-/** The pod fields that affect a budget's status. */
-function facts(pod: Pod): readonly unknown[] {
-  const { labels, deletionTimestamp, ownerReferences } = pod.metadata;
-  return [labels, deletionTimestamp, ownerReferences, isPodReady(pod)];
 }
