@@ -56,13 +56,20 @@ class Slices {
   slices: Stored<EndpointSlice>[] = [];
   #uid = 0;
 
-  sync(pods: readonly Stored<Pod>[], options: { service?: Stored<Service>; max?: number } = {}): EndpointSlicePlan {
+  sync(
+    pods: readonly Stored<Pod>[],
+    options: { service?: Stored<Service>; max?: number; zone?: string } = {},
+  ): EndpointSlicePlan {
     const plan = planEndpointSlices({
       service: options.service ?? service(),
       pods,
       nodeOf: (name) =>
         name === 'n1'
-          ? { apiVersion: 'v1', kind: 'Node', metadata: { name, labels: { 'topology.kubernetes.io/zone': 'z1' } } }
+          ? {
+              apiVersion: 'v1',
+              kind: 'Node',
+              metadata: { name, labels: { 'topology.kubernetes.io/zone': options.zone ?? 'z1' } },
+            }
           : undefined,
       nodes: () => [],
       slices: this.slices,
@@ -159,6 +166,8 @@ await t.test("EndpointSlices follow their Service's labels", (t) => {
   t.equal(writes(slices.sync([pod('1')], { service: labelled({ team: 'a' }) })), 1);
   t.same(slices.slices[0]?.metadata.labels, { team: 'a', ...own });
   t.equal(writes(slices.sync([pod('1')], { service: labelled({ team: 'a' }) })), 0);
+  for (const team of ['a', 'b']) slices.sync([], { service: labelled({ team }) });
+  t.same(slices.slices[0]?.metadata.labels, { team: 'b', ...own }, 'the empty slice does too');
   t.end();
 });
 
@@ -401,4 +410,74 @@ await t.test('Endpoints group addresses by ports, and separate ready from unread
   });
   t.notOk(JSON.stringify(truncated).includes('notReadyAddresses'), 'truncation drops unready addresses first');
   return t.end();
+});
+
+await t.test('new endpoints fill the fullest changed slice, then new slices, and the rest an unchanged one', (t) => {
+  const podsOf = (names: string): Stored<Pod>[] => names.split('').map((name) => pod(name));
+  for (const [before, after, sizes] of [
+    ['abcdef', 'adex', [1, 3]],
+    ['abcde', 'abcdewxyz', [3, 3, 3]],
+  ] as const) {
+    const slices = new Slices();
+    slices.sync(podsOf(before), { max: 3 });
+    slices.sync(podsOf(after), { max: 3 });
+    t.same(
+      slices.addresses.map(({ length }) => length),
+      sizes,
+    );
+  }
+  t.end();
+});
+
+await t.test('an empty zone label gives an endpoint no zone', (t) => {
+  const slices = new Slices();
+  slices.sync([pod('1')], { zone: '', service: service({ trafficDistribution: 'PreferSameZone' }) });
+  t.same(
+    slices.slices[0]?.endpoints?.map(({ zone, hints }) => [zone, hints]),
+    [[undefined, undefined]],
+  );
+  t.end();
+});
+
+await t.test('Endpoints lose the labels and annotations that no longer apply', (t) => {
+  const web = service();
+  web.metadata.labels = { 'service.kubernetes.io/headless': '' };
+  const metadata = { name: 'web', annotations: { 'endpoints.kubernetes.io/over-capacity': 'truncated' } };
+  const plan = planEndpoints(web, [], { apiVersion: 'v1', kind: 'Endpoints', metadata });
+  t.same(plan.type === 'update' && plan.endpoints.metadata, {
+    name: 'web',
+    labels: { 'endpoints.kubernetes.io/managed-by': 'endpoint-controller' },
+  });
+  t.end();
+});
+
+await t.test('truncation leaves each subset of the Endpoints its share', (t) => {
+  for (const [isReady, expected] of [
+    [
+      (): boolean => true,
+      [
+        [800, 0],
+        [200, 0],
+      ],
+    ],
+    [
+      (i: number): boolean => i < 500,
+      [
+        [500, 334],
+        [0, 166],
+      ],
+    ],
+    [(i: number): boolean => i < 1000, [[1000, 0]]],
+  ] as const) {
+    const pods = Array.from({ length: 1250 }, (_, i) =>
+      pod(String(1000 + i), { ready: isReady(i), port: i < 1000 ? 1 : 2 }),
+    );
+    const plan = planEndpoints(service(), pods, undefined);
+    const subsets = plan.type === 'create' ? plan.endpoints.subsets : [];
+    t.same(
+      subsets?.map(({ addresses = [], notReadyAddresses = [] }) => [addresses.length, notReadyAddresses.length]),
+      expected,
+    );
+  }
+  t.end();
 });

@@ -2,6 +2,7 @@ import t from '@naru/testkit/tap';
 import { endpointSlices, events, nodes, pods, services, wellKnownLabels, type Node } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { EndpointSliceController } from '../src/endpointslice/endpoint-slice-controller.ts';
+import type { Endpoint } from '../src/endpointslice/plan.ts';
 import { assignZones, isTopologyAware } from '../src/endpointslice/plan/topology-hints.ts';
 import { pod } from './pods.ts';
 import { Running } from './running.ts';
@@ -119,4 +120,60 @@ await t.test('a zone without endpoints gets hints from several zones, each givin
   }));
   const endpoints = 'aaaaabbbb'.split('').map((zone) => ({ zone, hint: undefined }));
   t.same(assignZones(endpoints, nodes), { zones: 'ccaaacbbb'.split('') });
+});
+
+/** Starts the controller with the nodes `a` and `b`, and a Service with a ready pod on each of the given nodes. */
+async function startWithPods(onNodes: string, metadata: object): Promise<Running> {
+  const running = await Running.start((context) => [new EndpointSliceController(context)]);
+  const { client } = running;
+  for (const each of even) await client.create(nodes, each);
+  await client.create(services, {
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: { name: 'web', namespace, ...metadata },
+    spec: { selector: { app: 'web' }, ports: [{ port: 80 }] },
+  });
+  for (const [i, name] of onNodes.split('').entries()) {
+    const each = pod(`p${i}`, { labels: { app: 'web' }, node: name });
+    await client.create(pods, { ...each, status: { ...each.status, podIP: `10.1.0.${i}` } });
+  }
+  await settle();
+  return running;
+}
+
+async function endpointsOf({ client }: Running): Promise<readonly Endpoint[]> {
+  await settle();
+  return (await client.list(endpointSlices)).items.flatMap((each) => each.endpoints ?? []);
+}
+
+await t.test('an endpoint returns to its own zone when another one is removed', async (t) => {
+  await using running = await startWithPods('aaaaaaaabbbbb', { annotations: { [MODE]: 'Auto' } });
+  const crossZone = async (): Promise<number> =>
+    (await endpointsOf(running)).filter(({ zone, hints }) => hints?.forZones?.[0]?.name !== zone).length;
+  t.equal(await crossZone(), 1);
+  for (const name of ['p6', 'p7']) await running.client.delete(pods, name, { namespace });
+  t.equal(await crossZone(), 0);
+});
+
+await t.test("a terminating Service's slices follow its pods, but are not created again", async (t) => {
+  await using running = await startWithPods('ab', { finalizers: ['example.com/keep'] });
+  const { client } = running;
+  await client.delete(services, 'web', { namespace });
+  await settle();
+  await client.delete(pods, 'p0', { namespace });
+  t.match(await endpointsOf(running), [{ nodeName: 'b' }]);
+  for (const { metadata } of (await client.list(endpointSlices)).items)
+    await client.delete(endpointSlices, metadata.name, { namespace });
+  t.same(await endpointsOf(running), []);
+});
+
+await t.test('a pod that is left out for lack of its Node is reported', async (t) => {
+  await using running = await startWithPods('ac', {});
+  t.match((await running.client.list(events)).items, [
+    {
+      reason: 'FailedToUpdateEndpointSlices',
+      message:
+        'Error updating Endpoint Slices for Service default/web: skipping Pod p1 for Service default/web: Node c Not Found',
+    },
+  ]);
 });

@@ -40,9 +40,12 @@ export function planEndpoints(
   present: Endpoints | undefined,
   triggerTime?: string,
 ): EndpointsPlan {
-  const { subsets, truncated } = subsetsOf(service, pods);
+  const all = subsetsOf(service, pods);
+  const truncated = countOf(all, 'addresses') + countOf(all, 'notReadyAddresses') > ADDRESSES_MAX;
+  const subsets = truncated ? truncate(all) : all;
+  const { [wellKnownLabels.headless]: _headless, ...copied } = service.metadata.labels ?? {};
   const labels = {
-    ...service.metadata.labels,
+    ...copied,
     ...(clusterIPsOf(service.spec).length === 0 ? { [wellKnownLabels.headless]: '' } : {}),
     [MANAGED_BY]: CONTROLLER_NAME,
   };
@@ -51,8 +54,9 @@ export function planEndpoints(
   else delete annotations[OVER_CAPACITY];
   const { name } = service.metadata;
   const namespace = namespaceOf(service);
+  const { annotations: _before, ...kept }: Endpoints['metadata'] = present?.metadata ?? { name, namespace };
   const metadata = {
-    ...(present?.metadata ?? { name, namespace }),
+    ...kept,
     labels,
     ...(Object.keys(annotations).length === 0 ? {} : { annotations }),
   };
@@ -91,15 +95,14 @@ function entryOf(service: Stored<Service>, pod: Stored<Pod>): Entry | undefined 
   };
 }
 
-function subsetsOf(service: Stored<Service>, pods: readonly Stored<Pod>[]): { subsets: Subset[]; truncated: boolean } {
+function subsetsOf(service: Stored<Service>, pods: readonly Stored<Pod>[]): Subset[] {
   const byIp = (a: Entry, b: Entry): number => (a.address.ip < b.address.ip ? -1 : 1);
   const all = pods
     .map((pod) => ({ pod, entry: entryOf(service, pod) }))
     .filter((each): each is { pod: Stored<Pod>; entry: Entry } => each.entry !== undefined)
-    // Ready addresses come first, so that truncation keeps them.
-    .sort((a, b) => Number(b.entry.ready) - Number(a.entry.ready) || byIp(a.entry, b.entry));
+    .sort((a, b) => byIp(a.entry, b.entry));
   const byPort = new Map<string, { readonly port: EndpointPort | undefined; readonly entries: Entry[] }>();
-  for (const { pod, entry } of all.slice(0, ADDRESSES_MAX)) {
+  for (const { pod, entry } of all) {
     const ports = endpointPorts(service, pod);
     const headless = clusterIPsOf(service.spec).length === 0 && (service.spec?.ports ?? []).length === 0;
     for (const port of headless ? [undefined] : ports) {
@@ -113,20 +116,38 @@ function subsetsOf(service: Stored<Service>, pods: readonly Stored<Pod>[]): { su
   const subsets = Map.groupBy(byPort.values(), ({ entries }) =>
     entries.map(({ address }) => address.targetRef?.uid ?? '').join(),
   );
-  return {
-    truncated: all.length > ADDRESSES_MAX,
-    subsets: [...subsets.values()].map((groups) => {
-      const entries = groups[0]?.entries ?? [];
-      const ready = entries.filter((each) => each.ready).map(({ address }) => address);
-      const notReady = entries.filter((each) => !each.ready).map(({ address }) => address);
-      const ports = groups.map(({ port }) => port).filter((port) => port !== undefined);
-      return {
-        ...(ready.length === 0 ? {} : { addresses: ready }),
-        ...(notReady.length === 0 ? {} : { notReadyAddresses: notReady }),
-        ...(ports.length === 0 ? {} : { ports: ports.map(portOf).sort(byName) }),
-      };
-    }),
-  };
+  return [...subsets.values()].map((groups) => {
+    const entries = groups[0]?.entries ?? [];
+    const ready = entries.filter((each) => each.ready).map(({ address }) => address);
+    const notReady = entries.filter((each) => !each.ready).map(({ address }) => address);
+    const ports = groups.map(({ port }) => port).filter((port) => port !== undefined);
+    return {
+      ...(ready.length === 0 ? {} : { addresses: ready }),
+      ...(notReady.length === 0 ? {} : { notReadyAddresses: notReady }),
+      ...(ports.length === 0 ? {} : { ports: ports.map(portOf).sort(byName) }),
+    };
+  });
+}
+
+function countOf(subsets: readonly Subset[], field: 'addresses' | 'notReadyAddresses'): number {
+  return subsets.reduce((sum, each) => sum + (each[field]?.length ?? 0), 0);
+}
+
+/** Drops unready addresses first. Each subset keeps a share in proportion to its size. */
+function truncate(subsets: readonly Subset[]): Subset[] {
+  const ready = countOf(subsets, 'addresses');
+  const field = ready > ADDRESSES_MAX ? 'addresses' : 'notReadyAddresses';
+  const room = field === 'addresses' ? ADDRESSES_MAX : ADDRESSES_MAX - ready;
+  const total = countOf(subsets, field);
+  let left = room;
+  return subsets.flatMap((subset) => {
+    const { [field]: addresses = [], notReadyAddresses: _notReady, ...rest } = subset;
+    const kept = addresses.slice(0, Math.min(left, Math.ceil((addresses.length / total) * room)));
+    left -= kept.length;
+    if (kept.length > 0) return [{ ...rest, [field]: kept }];
+    // The API refuses a subset without addresses.
+    return 'addresses' in rest ? [rest] : [];
+  });
 }
 
 function portOf({ name = '', port = 0, protocol = 'TCP', appProtocol }: EndpointPort): Port {

@@ -85,13 +85,11 @@ export class EndpointSliceController extends KeyedLoop {
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { namespace, name } = splitKey(key);
     const service = this.#services.get(namespace, name);
-    if (service === undefined || service.metadata.deletionTimestamp !== undefined) {
+    if (service === undefined) {
       // The garbage collector deletes the Service's slices through their owner references.
-      if (service === undefined) {
-        this.#tracker.forget(key);
-        this.#triggerTimes.forget(key);
-        this.#hinted.delete(key);
-      }
+      this.#tracker.forget(key);
+      this.#triggerTimes.forget(key);
+      this.#hinted.delete(key);
       return {};
     }
     const selector = podSelectorOf(service);
@@ -114,6 +112,13 @@ export class EndpointSliceController extends KeyedLoop {
     });
     await this.#applyPlan(key, service, plan, signal);
     this.#reportTopology(key, service, plan.topology);
+    // No retry is needed: the pod's deletion or the Node's return enqueues the Service.
+    const skipped = plan.withoutNode.map(
+      ({ metadata, spec }) =>
+        `skipping Pod ${metadata.name} for Service ${key}: Node ${spec?.nodeName ?? ''} Not Found`,
+    );
+    if (skipped.length > 0)
+      this.#reportFailure(service, skipped.length === 1 ? skipped.join() : `[${skipped.join(', ')}]`);
     return {};
   }
 
@@ -136,9 +141,13 @@ export class EndpointSliceController extends KeyedLoop {
       await writeSlices(this.context.client, this.#tracker, { key, plan, signal });
     } catch (error) {
       if (isNamespaceTerminating(error)) return;
-      const message = `Error updating Endpoint Slices for Service ${key}: ${messageOf(error)}`;
-      this.#recorder.event(service, { type: 'Warning', reason: 'FailedToUpdateEndpointSlices', message });
+      this.#reportFailure(service, messageOf(error));
       throw error;
     }
+  }
+
+  #reportFailure(service: Stored<Service>, cause: string): void {
+    const message = `Error updating Endpoint Slices for Service ${keyOf(service)}: ${cause}`;
+    this.#recorder.event(service, { type: 'Warning', reason: 'FailedToUpdateEndpointSlices', message });
   }
 }

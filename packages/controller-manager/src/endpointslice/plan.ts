@@ -4,6 +4,7 @@ import {
   controllerOf,
   familyOf,
   findOfFamily,
+  isBeingDeleted,
   longRunningContainers,
   newControllerRef,
   podIPsOf,
@@ -60,9 +61,13 @@ export interface TopologyOutcome {
   readonly problem: string | undefined;
 }
 
-export function planEndpointSlices(
-  observed: ObservedService,
-): EndpointSlicePlan & { readonly topology: readonly TopologyOutcome[] } {
+interface ServicePlan extends EndpointSlicePlan {
+  readonly topology: readonly TopologyOutcome[];
+  /** The pods that are left out because their Node does not exist. */
+  readonly withoutNode: readonly Stored<Pod>[];
+}
+
+export function planEndpointSlices(observed: ObservedService): ServicePlan {
   const topology: TopologyOutcome[] = [];
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
@@ -87,7 +92,21 @@ export function planEndpointSlices(
     const annotations = withTriggerTime(before, observed.triggerTime);
     return { ...slice, metadata: Object.keys(annotations).length === 0 ? metadata : { ...metadata, annotations } };
   };
-  return { create: create.map(annotated), update: update.map(annotated), remove, topology };
+  return {
+    // A terminating Service still routes traffic, but new slices would work against the garbage collector.
+    create: isBeingDeleted(observed.service) ? [] : create.map(annotated),
+    update: update.map(annotated),
+    remove,
+    topology,
+    withoutNode: observed.pods.filter(
+      (pod) => lacksNode(observed, pod) && !isPodTerminal(pod) && podIPsOf(pod).length > 0,
+    ),
+  };
+}
+
+/** A pod whose Node does not exist has an endpoint only with `publishNotReadyAddresses`. */
+function lacksNode({ service, nodeOf }: ObservedService, { spec }: Pod): boolean {
+  return service.spec?.publishNotReadyAddresses !== true && nodeOf(spec?.nodeName ?? '') === undefined;
 }
 
 /** The Service's IP families, the primary one first. */
@@ -123,12 +142,20 @@ function addZoneHints(
   nodes: readonly Node[],
 ): string | undefined {
   const isReady = ({ conditions }: Endpoint): boolean => conditions?.ready === true;
-  const ready = [...groups.values()].flatMap(({ endpoints }) => endpoints.filter(isReady));
+  const all = [...groups.values()].flatMap(({ endpoints }) => endpoints);
+  const ready = all.filter(isReady);
   const present = new Map(slices.flatMap(({ endpoints }) => endpoints ?? []).map((each) => [endpointKey(each), each]));
-  const placements = ready.map((endpoint) => {
-    const old = present.get(endpointKey(endpoint));
-    return { zone: endpoint.zone, hint: old?.zone === endpoint.zone ? old?.hints?.forZones?.[0]?.name : undefined };
-  });
+  // Any change of the endpoints assigns the zones afresh, which returns endpoints to their own zone where possible.
+  const isUnchanged =
+    all.length === present.size &&
+    all.every((endpoint) => {
+      const { hints: _hints, ...old } = present.get(endpointKey(endpoint)) ?? {};
+      return semanticDeepEqual(endpoint, old);
+    });
+  const placements = ready.map((endpoint) => ({
+    zone: endpoint.zone,
+    hint: isUnchanged ? present.get(endpointKey(endpoint))?.hints?.forZones?.[0]?.name : undefined,
+  }));
   const assignment = assignZones(placements, nodes);
   if ('problem' in assignment) return assignment.problem;
   for (const [i, endpoint] of ready.entries()) endpoint.hints = { forZones: [{ name: assignment.zones[i] ?? '' }] };
@@ -155,7 +182,11 @@ function planAddressType(
   // A Service without endpoints keeps one empty placeholder slice.
   const left = slices.length - remove.length + create.length;
   if (left > 0) return withReusedSlices({ create, update, remove });
-  const placeholder = remove.find(({ ports = [], endpoints }) => ports.length === 0 && (endpoints ?? []).length === 0);
+  const labels = sliceLabels(observed.service);
+  const placeholder = remove.find(
+    ({ metadata, ports, endpoints }) =>
+      (ports ?? []).length === 0 && (endpoints ?? []).length === 0 && semanticDeepEqual(metadata.labels, labels),
+  );
   if (placeholder !== undefined) return { create, update, remove: remove.filter((each) => each !== placeholder) };
   return withReusedSlices({ create: [newSlice(observed.service, type, [], [])], update, remove });
 }
@@ -200,23 +231,19 @@ function planPorts(
     else unchanged.push(slice);
   }
   const left = [...desired.values()];
-  // First fill the slices that need an update anyway.
-  for (const kept of changed.values()) if (kept.length < max) kept.push(...left.splice(0, max - kept.length));
+  // First fill the slices that need an update anyway, the fullest first.
+  for (const kept of [...changed.values()].sort((a, b) => b.length - a.length))
+    if (kept.length < max) kept.push(...left.splice(0, max - kept.length));
+  const create: EndpointSlice[] = [];
+  while (left.length >= max) create.push(newSlice(observed.service, type, ports, left.splice(0, max)));
   // Put the remainder into the fullest slice that can hold it, rather than into a new one.
-  if (left.length > 0 && left.length < max) {
+  if (left.length > 0) {
     const count = ({ endpoints: present = [] }: Stored<EndpointSlice>): number => present.length;
     const fitting = unchanged
       .filter((slice) => count(slice) + left.length <= max)
       .sort((a, b) => count(b) - count(a))[0];
-    if (fitting !== undefined) changed.set(fitting, [...(fitting.endpoints ?? []), ...left.splice(0)]);
-  }
-  const create: EndpointSlice[] = [];
-  while (left.length > 0) {
-    const part = left.splice(0, max);
-    // Reuse a slice that would otherwise be deleted.
-    const reused = remove.pop();
-    if (reused === undefined) create.push(newSlice(observed.service, type, ports, part));
-    else changed.set(reused, part);
+    if (fitting === undefined) create.push(newSlice(observed.service, type, ports, left));
+    else changed.set(fitting, [...(fitting.endpoints ?? []), ...left]);
   }
   const update = [...changed].map(([slice, kept]) => withEndpoints(observed.service, slice, kept));
   return { create, update, remove };
@@ -273,22 +300,17 @@ export function portsKey(ports: readonly EndpointPort[]): string {
     .join();
 }
 
-/**
- * The pod's endpoint, or undefined if the pod is terminal or has no IP of this family. A pod whose Node does not exist has one only
- * with `publishNotReadyAddresses`.
- */
-function endpointOf({ service, nodeOf }: ObservedService, pod: Stored<Pod>, type: AddressType): Endpoint | undefined {
+/** The pod's endpoint, or undefined if the pod is terminal, or lacks its Node or an IP of this family. */
+function endpointOf(observed: ObservedService, pod: Stored<Pod>, type: AddressType): Endpoint | undefined {
+  const { service, nodeOf } = observed;
   const address = findOfFamily(podIPsOf(pod), type);
-  if (address === undefined || isPodTerminal(pod)) return undefined;
+  if (address === undefined || isPodTerminal(pod) || lacksNode(observed, pod)) return undefined;
   const { name, namespace, uid, deletionTimestamp } = pod.metadata;
   const serving = isPodReady(pod);
   const terminating = deletionTimestamp !== undefined;
-  const publishesAll = service.spec?.publishNotReadyAddresses === true;
-  const ready = publishesAll || (serving && !terminating);
+  const ready = service.spec?.publishNotReadyAddresses === true || (serving && !terminating);
   const nodeName = pod.spec?.nodeName;
-  const node = nodeOf(nodeName ?? '');
-  if (node === undefined && !publishesAll) return undefined;
-  const zone = node?.metadata.labels?.[wellKnownLabels.zone];
+  const zone = nodeOf(nodeName ?? '')?.metadata.labels?.[wellKnownLabels.zone] || undefined;
   const hostname = pod.spec?.subdomain === service.metadata.name ? pod.spec?.hostname : undefined;
   const hints = ready && !isTopologyAware(service) ? hintsOf(service, { nodeName, zone }) : undefined;
   return {
