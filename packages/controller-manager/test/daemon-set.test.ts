@@ -1,5 +1,15 @@
+import assert from 'node:assert/strict';
 import t from '@naru/testkit/tap';
-import { daemonSets, nodes, type DaemonSet, type Node, type Pod, type Stored } from '@naru/api';
+import {
+  controllerRevisions,
+  daemonSets,
+  nodes,
+  pods,
+  type DaemonSet,
+  type Node,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import { settle } from '@naru/testkit';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
 import { placementOn, targetNodeOf, templateForNode } from '../src/daemonset/plan/placement.ts';
@@ -117,7 +127,8 @@ await t.test('the DaemonSet plan', async (t) => {
       { create: [], remove: [] },
       'the old pod stays until the new one is ready',
     );
-    t.same(planned([p, q, daemon('p2', 'a')]), { create: ['b'], remove: ['p'] });
+    t.same(planned([p, q, daemon('p2', 'a')]), { create: [], remove: ['p'] });
+    t.same(planned([q, daemon('p2', 'a')]), { create: ['b'], remove: [] });
     t.same(
       planned([daemon('p', 'a', { ...old, ready: false }), q]).create,
       ['a', 'b'],
@@ -127,9 +138,138 @@ await t.test('the DaemonSet plan', async (t) => {
     t.end();
   });
 
+  const tainted = node('t', { taints: [{ key: 'own', effect: 'NoSchedule' }] });
+  const outdated = (name: string, on: string, facts: Parameters<typeof pod>[1] = {}): Stored<Pod> =>
+    daemon(name, on, { labels: { [HASH]: 'old' }, ...facts });
+  const failed = { phase: 'Failed', ready: false };
+  const surge = { maxSurge: 1, maxUnavailable: 0 };
+  const [a, b] = [node('a'), node('b')];
+  const cases: readonly {
+    readonly title: string;
+    readonly rollingUpdate?: { readonly maxSurge?: number | string; readonly maxUnavailable?: number };
+    readonly nodes: readonly Stored<Node>[];
+    readonly pods: readonly Stored<Pod>[];
+    readonly backoffMs?: number;
+    readonly create?: readonly string[];
+    readonly remove?: readonly string[];
+  }[] = [
+    {
+      title: 'replaces a terminal pod whose deletion is stuck',
+      nodes: [a],
+      pods: [daemon('p', 'a', { ...failed, deleting: true })],
+      create: ['a'],
+    },
+    {
+      title: 'keeps the pod with the lower name if two are equally old',
+      nodes: [a],
+      pods: [daemon('q', 'a'), daemon('p', 'a')],
+      remove: ['q'],
+    },
+    {
+      title: 'deletes one failed pod of a node at a time',
+      nodes: [a],
+      pods: [daemon('p', 'a', failed), daemon('q', 'a', failed)],
+      remove: ['p'],
+    },
+    {
+      title: 'updates no pod while another is missing',
+      nodes: [a, b],
+      pods: [outdated('p', 'a', { ready: false })],
+      create: ['b'],
+    },
+    {
+      title: 'deletes an outdated pod on a node with a NoSchedule taint',
+      nodes: [a, tainted],
+      pods: [daemon('p', 'a'), outdated('q', 't')],
+      remove: ['q'],
+    },
+    {
+      title: 'counts an unavailable pod on a tainted node toward maxUnavailable',
+      nodes: [a, tainted],
+      pods: [outdated('p', 'a'), daemon('q', 't', { ready: false })],
+    },
+    {
+      title: 'counts a terminating pod on a deleted node toward maxUnavailable',
+      nodes: [a],
+      pods: [outdated('p', 'a'), outdated('q', 'gone', { deleting: true })],
+    },
+    {
+      title: 'deletes an outdated failed pod in spite of the backoff',
+      nodes: [a],
+      pods: [outdated('p', 'a', failed)],
+      backoffMs: 1000,
+      remove: ['p'],
+    },
+    {
+      title: 'takes a pod with the current template generation as updated',
+      nodes: [a],
+      pods: [daemon('p', 'a', { labels: { [HASH]: 'other', 'pod-template-generation': '7' } })],
+    },
+    {
+      title: 'with maxSurge, deletes an outdated pod on a tainted node once the others are available',
+      rollingUpdate: surge,
+      nodes: [a, tainted],
+      pods: [daemon('p', 'a'), outdated('q', 't')],
+      remove: ['q'],
+    },
+    {
+      title: 'with maxSurge, keeps an outdated pod on a tainted node while another is unavailable',
+      rollingUpdate: surge,
+      nodes: [a, tainted],
+      pods: [daemon('p', 'a', { ready: false }), outdated('q', 't')],
+    },
+    {
+      title: 'with maxSurge, deletes an unavailable outdated pod on a tainted node at once',
+      rollingUpdate: surge,
+      nodes: [a, tainted],
+      pods: [daemon('p', 'a', { ready: false }), outdated('q', 't', { ready: false })],
+      remove: ['q'],
+    },
+    {
+      title: 'with maxSurge, waits for the removal of an outdated pod on a deleted node',
+      rollingUpdate: surge,
+      nodes: [a],
+      pods: [outdated('p', 'a'), outdated('q', 'gone')],
+    },
+    {
+      title: 'with maxSurge, creates no pod beside a failed one during the backoff',
+      rollingUpdate: surge,
+      nodes: [a],
+      pods: [daemon('p', 'a', failed)],
+      backoffMs: 1000,
+    },
+    {
+      title: 'with a percentage as maxSurge, keeps the old and the new pod when no node is eligible any more',
+      rollingUpdate: { maxSurge: '10%', maxUnavailable: 0 },
+      nodes: [tainted],
+      pods: [outdated('p', 't'), daemon('q', 't', { ready: false })],
+    },
+  ];
+  for (const {
+    title,
+    rollingUpdate = { maxUnavailable: 1 },
+    backoffMs = 0,
+    create = [],
+    remove = [],
+    ...state
+  } of cases)
+    await t.test(title, (t) => {
+      const planned = planDaemonSet({
+        ...observe(state.nodes, state.pods),
+        daemonSet: {
+          ...daemonSet,
+          metadata: { ...daemonSet.metadata, annotations: { 'deprecated.daemonset.template.generation': '7' } },
+          spec: { selector: {}, template: {}, updateStrategy: { type: 'RollingUpdate', rollingUpdate } },
+        },
+        backoffLeftMs: () => backoffMs,
+      });
+      t.same([planned.create, planned.remove.map(({ metadata }) => metadata.name)], [create, remove]);
+      t.end();
+    });
+
   await t.test('counts scheduled, misscheduled, ready and available pods in the status', (t) => {
     t.match(
-      planStatus(observe([node('a'), node('b'), node('w', {}, 'windows')], [daemon('p', 'a'), daemon('q', 'w')])),
+      planStatus(observe([node('a'), node('b'), node('w', {}, 'windows')], [daemon('p', 'a'), daemon('q', 'w')]), 1),
       {
         desiredNumberScheduled: 2,
         currentNumberScheduled: 1,
@@ -198,6 +338,77 @@ await t.test('pods that a kubelet rejects are recreated with backoff', async (t)
   }
   t.ok(uids.size >= 4 && uids.size <= 9, `${uids.size} pods in a minute`);
   t.ok((await running.reasons('agent')).includes('FailedDaemonPod'));
+});
+
+await t.test('the DaemonSet controller', async (t) => {
+  const namespace = 'default';
+  const template = (image: string) => ({
+    metadata: { labels: { app: 'agent' } },
+    spec: { containers: [{ name: 'c', image }] },
+  });
+  async function start(spec: Partial<NonNullable<DaemonSet['spec']>> = {}): Promise<Running> {
+    const running = await Running.start((context) => [new DaemonSetController(context)]);
+    await running.client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } });
+    await running.client.create(daemonSets, {
+      apiVersion: 'apps/v1',
+      kind: 'DaemonSet',
+      metadata: { name: 'agent', namespace, finalizers: ['example.com/a'] },
+      spec: { selector: { matchLabels: { app: 'agent' } }, template: template('v1'), ...spec },
+    });
+    await settle();
+    return running;
+  }
+  async function changeTemplate({ client }: Running, generation: number): Promise<void> {
+    const patch = { metadata: { generation }, spec: { template: template(`v${generation}`) } };
+    await client.patch(daemonSets, 'agent', 'merge', patch, { namespace });
+    await settle();
+  }
+  const statusOf = async ({ client }: Running): Promise<DaemonSet['status']> =>
+    (await client.get(daemonSets, 'agent', { namespace })).status;
+  const revisionsOf = async ({ client }: Running): Promise<number[]> =>
+    (await client.list(controllerRevisions)).items.map(({ revision }) => revision).sort((a, b) => a - b);
+
+  await t.test('counts a revision that still has pods toward revisionHistoryLimit', async (t) => {
+    await using running = await start({ revisionHistoryLimit: 2, updateStrategy: { type: 'OnDelete' } });
+    for (const generation of [2, 3, 4]) await changeTemplate(running, generation);
+    t.same(await revisionsOf(running), [1, 3, 4]);
+  });
+
+  await t.test('merges duplicate revisions without restarting their pods', async (t) => {
+    await using running = await start();
+    const uids = async (): Promise<string[]> => (await running.pods()).map(({ metadata }) => metadata.uid);
+    const before = await uids();
+    const [first] = (await running.client.list(controllerRevisions)).items;
+    assert(first !== undefined);
+    const metadata = { name: 'restored', namespace, labels: { app: 'agent', [HASH]: 'restored' } };
+    await running.client.create(controllerRevisions, { ...first, metadata, revision: 5 });
+    await settle();
+    t.same(await revisionsOf(running), [5]);
+    t.same(await uids(), before);
+    t.equal((await running.pods())[0]?.metadata.labels?.[HASH], 'restored');
+  });
+
+  await t.test('does not report a generation as observed while it waits for its pod watch', async (t) => {
+    await using running = await start();
+    running.server.reactor = ({ method, path }, response) =>
+      method === 'GET' && path === '/api/v1/pods' && response.writeHead(500).end().writableEnded;
+    running.server.endWatches();
+    await running.clock.advance(5000);
+    await changeTemplate(running, 2);
+    await changeTemplate(running, 3);
+    t.equal((await statusOf(running))?.observedGeneration, 2);
+  });
+
+  await t.test('leaves the status alone once the DaemonSet is being deleted', async (t) => {
+    await using running = await start();
+    const { client } = running;
+    const before = await statusOf(running);
+    await client.delete(daemonSets, 'agent', { namespace });
+    await settle();
+    for (const { metadata } of await running.pods()) await client.delete(pods, metadata.name, { namespace });
+    await settle();
+    t.same(await statusOf(running), before);
+  });
 });
 
 await t.test('under virtual time, a DaemonSet on many nodes needs no timer for its next step', async (t) => {

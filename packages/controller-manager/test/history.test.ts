@@ -45,6 +45,11 @@ await t.test('each template has one ControllerRevision, and a rollback makes it 
   t.match(second, { write: 'create', update: { revision: 2 } });
   const back = planHistory(owner('v1'), [first.update, second.update]);
   t.match(back, { write: 'update', update: { revision: 3, metadata: { name: first.update.metadata.name ?? '' } } });
+  t.match(
+    planHistory(owner('v2'), [first.update, { ...second.update, revision: 1 }]),
+    { write: 'update', update: { revision: 2 } },
+    'the current template does not share its number with another',
+  );
   t.same(planTruncation(back.all, new Set([back.update.metadata.name ?? '']), 0), [second.update]);
   t.same(planTruncation(back.all, new Set([back.update.metadata.name ?? '']), 1), []);
   t.end();

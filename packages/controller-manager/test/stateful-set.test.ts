@@ -1,6 +1,9 @@
 import t from '@naru/testkit/tap';
 import {
+  controllerRevisions,
   daemonSets,
+  events,
+  formatTime,
   nodes,
   persistentVolumeClaims,
   pods,
@@ -9,11 +12,12 @@ import {
   type Named,
   type PersistentVolumeClaim,
   type Pod,
+  type Resource,
   type StatefulSet,
   type Stored,
 } from '@naru/api';
 import { settle } from '@naru/testkit';
-import { claimsFor, isStale, planClaimOwners } from '../src/statefulset/plan/claims.ts';
+import { claimsFor, planClaimOwners } from '../src/statefulset/plan/claims.ts';
 import { identityLabels } from '../src/statefulset/plan/identity.ts';
 import { CREATIONS_MAX, planActions, type ObservedStatefulSet } from '../src/statefulset/plan.ts';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
@@ -48,12 +52,15 @@ await t.test('the StatefulSet plan', async (t) => {
   const observe = (set: Stored<StatefulSet>, pods: readonly Stored<Pod>[], update = 'r1'): ObservedStatefulSet => ({
     statefulSet: set,
     pods,
+    claimOf: () => undefined,
     currentRevision: revision('r1', 'v1'),
     updateRevision: revision(update, 'v2'),
     nowMs: NOW_MS,
   });
   const actions = (...args: Parameters<typeof observe>): string[] =>
-    planActions(observe(...args)).map(({ type, pod }) => `${type} ${pod.metadata.name}`);
+    planActions(observe(...args))
+      .flat()
+      .map(({ type, pod }) => `${type} ${pod.metadata.name}`);
 
   await t.test('creates pods in order, each when the previous one is ready', (t) => {
     t.same(actions(statefulSet(), []), ['create db-0']);
@@ -74,8 +81,10 @@ await t.test('the StatefulSet plan', async (t) => {
   await t.test('gives each pod its name, hostname and claims', (t) => {
     const volumeClaimTemplates = [{ metadata: { name: 'data' }, spec: { accessModes: ['ReadWriteOnce'] } }];
     const set = statefulSet({ volumeClaimTemplates });
-    t.match(claimsFor(set, 'db-0'), [{ metadata: { name: 'data-db-0', namespace: 'default', labels: { app: 'db' } } }]);
-    t.match(planActions(observe(set, [])), [
+    t.match(claimsFor(set, pod('db-0')), [
+      { metadata: { name: 'data-db-0', namespace: 'default', labels: { app: 'db' } } },
+    ]);
+    t.match(planActions(observe(set, [])).flat(), [
       {
         pod: {
           metadata: {
@@ -116,6 +125,32 @@ await t.test('the StatefulSet plan', async (t) => {
     t.end();
   });
 
+  await t.test('scales down a pod that is within minReadySeconds, unless a lower one is too', (t) => {
+    const conditions = [{ type: 'Ready', status: 'True', lastTransitionTime: formatTime(NOW_MS) }];
+    const fresh = (ordinal: number): Stored<Pod> => ({ ...member(ordinal), status: { phase: 'Running', conditions } });
+    const none = statefulSet({ replicas: 0, minReadySeconds: 30 });
+    t.same(actions(none, [member(0), fresh(1)]), ['delete db-1']);
+    t.same(actions(none, [fresh(0), member(1, 'r1', { ready: false })]), []);
+    t.end();
+  });
+
+  await t.test('does not scale down a pod whose name ends in a number beyond int32', (t) => {
+    t.same(actions(statefulSet({ replicas: 0 }), [member(20260101120000)]), []);
+    t.end();
+  });
+
+  await t.test('restores the identity of a pod that lacks its name label and does not block', (t) => {
+    const without = (label: string, ready: boolean): Stored<Pod>[] => {
+      const { [label]: _, ...labels } = member(0).metadata.labels ?? {};
+      return [pod('db-0', { labels, ready })];
+    };
+    const set = statefulSet({ replicas: 1 });
+    t.same(actions(set, without('statefulset.kubernetes.io/pod-name', true)), ['update db-0']);
+    t.same(actions(set, without('statefulset.kubernetes.io/pod-name', false)), []);
+    t.same(actions(set, without('apps.kubernetes.io/pod-index', true)), []);
+    t.end();
+  });
+
   await t.test('updates from the highest ordinal down to the partition', (t) => {
     const all = [member(0), member(1), member(2)];
     const rolling = (partition: number): Partial<NonNullable<StatefulSet['spec']>> => ({
@@ -127,7 +162,7 @@ await t.test('the StatefulSet plan', async (t) => {
     t.same(actions(statefulSet(rolling(0)), [member(0), member(1), member(2, 'r2')], 'r2'), ['delete db-1']);
     t.same(actions(statefulSet(rolling(2)), [member(0), member(1), member(2, 'r2')], 'r2'), []);
     t.same(actions(statefulSet({ updateStrategy: { type: 'OnDelete' } }), all, 'r2'), []);
-    const [below] = planActions(observe(statefulSet(rolling(2)), [member(1), member(2, 'r2')], 'r2'));
+    const [below] = planActions(observe(statefulSet(rolling(2)), [member(1), member(2, 'r2')], 'r2')).flat();
     t.equal(
       below?.pod.spec?.containers[0]?.image,
       'v1',
@@ -184,7 +219,7 @@ await t.test('the StatefulSet plan', async (t) => {
     const revisions = ['OrderedReady', 'Parallel'].map((podManagementPolicy) => {
       const spec = { podManagementPolicy, updateStrategy: { type: 'RollingUpdate' } };
       const set = statefulSet(spec, { replicas: 2, currentReplicas: 2 });
-      return planActions(observe(set, [member(1), member(2)], 'r2'))[0]?.pod.metadata.labels?.[HASH];
+      return planActions(observe(set, [member(1), member(2)], 'r2')).flat()[0]?.pod.metadata.labels?.[HASH];
     });
     t.same(revisions, ['r1', 'r2']);
     t.end();
@@ -200,6 +235,20 @@ await t.test('the StatefulSet plan', async (t) => {
       currentRevision: 'r1',
       updateRevision: 'r2',
     });
+    const ended = [member(0, 'r1', { phase: 'Failed' }), member(1, 'r2', { phase: 'Succeeded', deleting: true })];
+    t.same(
+      planStatus(observe(statefulSet(), ended, 'r2')),
+      {
+        replicas: 2,
+        currentReplicas: 1,
+        availableReplicas: 0,
+        observedGeneration: 1,
+        currentRevision: 'r1',
+        updateRevision: 'r2',
+        collisionCount: 0,
+      },
+      'a terminal pod counts as a replica, but not as ready',
+    );
     const done = planStatus(observe(statefulSet(), [member(0, 'r2'), member(1, 'r2'), member(2, 'r2')], 'r2'));
     t.match(done, { currentReplicas: 3, updatedReplicas: 3, currentRevision: 'r2', updateRevision: 'r2' });
     t.end();
@@ -233,9 +282,16 @@ await t.test('PVC owner references follow the retention policy', (t) => {
     undefined,
     'a claim with another controller is left alone',
   );
-  const [made] = claimsFor(set('Delete', 'Retain'), 'db-0');
+  const [made] = claimsFor(set('Delete', 'Retain'), pod('db-0'));
   t.match(made?.metadata.ownerReferences, [{ kind: 'StatefulSet', uid: 's' }]);
-  t.equal(isStale(claim([{ kind: 'Pod', controller: true }])), true);
+  const ours = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 's', controller: true };
+  const planned = (...references: object[]): unknown =>
+    planClaimOwners(set('Delete', 'Delete'), pod('db-0'), claim(references));
+  t.equal(planned({ ...ours, uid: 'predecessor' }), undefined, "a predecessor's claim is not taken over");
+  t.equal(planned(ours, { ...theirs, controller: false }), undefined, 'the order of the owners does not matter');
+  t.match(planned({ ...ours, controller: false }), [ours]);
+  t.same(planned({ ...ours, controller: false }, theirs), [theirs]);
+  t.equal(planned({ ...ours, apiVersion: 'example.com/v1', uid: 'x' }), undefined, 'another group is another owner');
   t.end();
 });
 
@@ -298,6 +354,160 @@ await t.test('the StatefulSet controller', async (t) => {
     t.equal((await running.pods()).length, 1);
     await client.delete(persistentVolumeClaims, 'data-db-1', { namespace });
     t.ok(await member('db-1'));
+  });
+});
+
+await t.test('the StatefulSet controller after a disruption', async (t) => {
+  const namespace = 'default';
+  const template = (image: string) => ({
+    metadata: { labels: { app: 'db' } },
+    spec: { containers: [{ name: 'c', image }] },
+  });
+
+  /** Runs a StatefulSet whose pods are all ready. */
+  async function start(spec: Partial<NonNullable<StatefulSet['spec']>>) {
+    const running = await Running.start((context) => [new StatefulSetController(context)]);
+    const { client } = running;
+    await client.create(statefulSets, {
+      apiVersion: 'apps/v1',
+      kind: 'StatefulSet',
+      metadata: { name: 'db', namespace },
+      spec: {
+        replicas: 2,
+        selector: { matchLabels: { app: 'db' } },
+        template: template('v1'),
+        volumeClaimTemplates: [{ metadata: { name: 'data' } }],
+        ...spec,
+      },
+    });
+    const report = async (name: string, facts: Parameters<typeof pod>[1] = {}): Promise<void> => {
+      await settle();
+      await running.report(pod(name), pod(name, facts).status ?? {});
+      await settle();
+    };
+    for (let ordinal = 0; ordinal < (spec.replicas ?? 2); ordinal++) await report(`db-${ordinal}`);
+    return {
+      running,
+      client,
+      report,
+      async patch(resource: Resource, name: string, patch: object): Promise<void> {
+        await client.patch(resource, name, 'merge', patch, { namespace });
+        await settle();
+      },
+      async remove(resource: Resource, name: string): Promise<void> {
+        await client.delete(resource, name, { namespace });
+        await settle();
+      },
+      images: async () =>
+        (await running.pods()).map(({ metadata, spec }) => `${metadata.name} ${spec?.containers[0]?.image}`),
+      claims: async () =>
+        (await client.list(persistentVolumeClaims)).items
+          .map(({ metadata }) => [metadata.name, ...(metadata.ownerReferences ?? []).map(({ kind }) => kind)].join(' '))
+          .sort(),
+      messages: async (reason: string) =>
+        (await client.list(events)).items.filter((event) => event.reason === reason).map(({ message }) => message),
+      [Symbol.asyncDispose]: async () => await running[Symbol.asyncDispose](),
+    };
+  }
+
+  await t.test('recreates the missing claim of a Pending pod, but not of a running one', async (t) => {
+    await using db = await start({});
+    await db.remove(persistentVolumeClaims, 'data-db-1');
+    t.same(await db.claims(), ['data-db-0']);
+    await db.report('db-1', { phase: 'Pending', ready: false });
+    t.same(await db.claims(), ['data-db-0', 'data-db-1']);
+  });
+
+  await t.test('reports a claim that is being deleted, and creates no later batch of pods meanwhile', async (t) => {
+    await using db = await start({ podManagementPolicy: 'Parallel' });
+    await db.patch(persistentVolumeClaims, 'data-db-1', { metadata: { finalizers: ['example.com/a'] } });
+    await db.remove(persistentVolumeClaims, 'data-db-1');
+    await db.remove(pods, 'db-1');
+    await db.patch(statefulSets, 'db', { spec: { replicas: 4 } });
+    t.same(await db.images(), ['db-0 v1', 'db-2 v1']);
+    t.same(await db.messages('FailedCreate'), [
+      'Create Pod db-1 in StatefulSet db failed error: pvc data-db-1 is being deleted',
+    ]);
+    await db.patch(persistentVolumeClaims, 'data-db-1', { metadata: { finalizers: null } });
+    t.same(await db.images(), ['db-0 v1', 'db-1 v1', 'db-2 v1', 'db-3 v1']);
+  });
+
+  await t.test(
+    'with Parallel, neither scales down nor updates while a pod of another owner has the name',
+    async (t) => {
+      await using db = await start({ podManagementPolicy: 'Parallel', replicas: 3 });
+      await db.patch(pods, 'db-0', { metadata: { labels: { app: 'debug' } } });
+      await db.report('db-1', { ready: false });
+      await db.patch(statefulSets, 'db', { spec: { replicas: 2, template: template('v2') } });
+      t.same(await db.images(), ['db-0 v1', 'db-1 v1', 'db-2 v1']);
+      await db.remove(pods, 'db-0');
+      t.same(await db.images(), ['db-0 v2', 'db-1 v2']);
+    },
+  );
+
+  await t.test('gives a claim to its condemned pod only once the remaining pods are available', async (t) => {
+    await using db = await start({ persistentVolumeClaimRetentionPolicy: { whenScaled: 'Delete' } });
+    await db.report('db-0', { ready: false });
+    await db.patch(statefulSets, 'db', { spec: { replicas: 1 } });
+    t.same(await db.claims(), ['data-db-0', 'data-db-1']);
+    await db.report('db-0');
+    t.same(await db.claims(), ['data-db-0', 'data-db-1 Pod']);
+    t.same(await db.messages('SuccessfulDelete'), ['Delete Pod db-1 in StatefulSet db successful']);
+  });
+
+  await t.test('applies a changed retention policy, except to a claim with another controller', async (t) => {
+    await using db = await start({});
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name: 'backup', uid: 'b', controller: true }];
+    await db.patch(persistentVolumeClaims, 'data-db-1', { metadata: { ownerReferences } });
+    await db.patch(statefulSets, 'db', { spec: { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' } } });
+    t.same(await db.messages('SuccessfulUpdate'), ['Update Pod db-0 in StatefulSet db successful']);
+    await db.remove(pods, 'db-1');
+    t.same(await db.images(), ['db-0 v1', 'db-1 v1'], 'the claim of another pod is not stale');
+    t.same(await db.claims(), ['data-db-0 StatefulSet', 'data-db-1 Pod']);
+    t.equal((await db.messages('ConflictingController')).length, 1);
+  });
+
+  await t.test('reports a pod that lacks the volume of a claim template, and creates the claim', async (t) => {
+    await using db = await start({ replicas: 1 });
+    db.running.server.reactor = ({ method, path }, response) =>
+      method === 'PATCH' &&
+      path.endsWith('/pods/db-0') &&
+      response.writeHead(422).end('{"kind":"Status","code":422,"reason":"Invalid","message":"immutable"}')
+        .writableEnded;
+    await db.patch(statefulSets, 'db', { spec: { volumeClaimTemplates: [{ metadata: { name: 'log' } }] } });
+    t.same(await db.claims(), ['data-db-0', 'log-db-0']);
+    t.same(await db.messages('FailedUpdate'), ['Update Pod db-0 in StatefulSet db failed error: immutable']);
+  });
+
+  await t.test('without rollingUpdate, updates pods that disappear as soon as they are deleted', async (t) => {
+    await using db = await start({ updateStrategy: { type: 'RollingUpdate' } });
+    await db.patch(statefulSets, 'db', { spec: { template: template('v2') } });
+    t.same(await db.images(), ['db-0 v1', 'db-1 v2']);
+    await db.report('db-1');
+    t.same(await db.images(), ['db-0 v2', 'db-1 v2']);
+  });
+
+  await t.test('creates no pod from a cached status that its last sync has replaced', async (t) => {
+    await using db = await start({ updateStrategy: { type: 'RollingUpdate' } });
+    const { server, clock } = db.running;
+    await db.report('db-0', { ready: false });
+    await db.patch(statefulSets, 'db', { spec: { template: template('v2') } });
+    await db.report('db-1', { ready: false });
+    await db.report('db-0');
+    server.reactor = ({ method, path }, response) =>
+      method === 'GET' && path.endsWith('/statefulsets') && response.writeHead(500).end().writableEnded;
+    server.endWatches();
+    await clock.advance(5000);
+    await db.report('db-1');
+    server.reactor = undefined;
+    await clock.advance(60_000);
+    t.same(await db.images(), ['db-0 v1', 'db-1 v2']);
+  });
+
+  await t.test('keeps all revisions if revisionHistoryLimit is negative', async (t) => {
+    await using db = await start({ replicas: 0, revisionHistoryLimit: -1 });
+    for (const image of ['v2', 'v3']) await db.patch(statefulSets, 'db', { spec: { template: template(image) } });
+    t.equal((await db.client.list(controllerRevisions)).items.length, 3);
   });
 });
 

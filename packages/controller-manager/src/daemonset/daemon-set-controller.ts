@@ -1,10 +1,10 @@
 import {
   daemonSets,
-  derivedName,
   isBeingDeleted,
   keyOf,
   labelSelectorFrom,
   nodes,
+  pods,
   semanticDeepEqual,
   splitKey,
   type DaemonSet,
@@ -15,7 +15,7 @@ import {
 import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
-import { HASH_LABEL } from '../history/plan.ts';
+import { HASH_LABEL, type HistoryPlan } from '../history/plan.ts';
 import { RevisionHistory } from '../history/revision-history.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
@@ -23,6 +23,7 @@ import { PodControl } from '../pod/pod-control.ts';
 import { podFromTemplate } from '../pod/plan/pod-from-template.ts';
 import { nextAvailableMs } from '../pod/plan/pod-state.ts';
 import { FailedPodsBackoff } from './failed-pods-backoff.ts';
+import { duplicatesOf, hashOf, planCleanup } from './plan/history.ts';
 import type { ObservedDaemonSet } from './plan/observed.ts';
 import { targetNodeOf, templateForNode } from './plan/placement.ts';
 import { planDaemonSet, type DaemonSetPlan } from './plan.ts';
@@ -83,7 +84,7 @@ export class DaemonSetController extends KeyedLoop {
     const { client, clock } = this.context;
     const { namespace, name } = splitKey(key);
     const daemonSet = this.#daemonSets.get(namespace, name);
-    if (daemonSet === undefined) return {};
+    if (daemonSet === undefined || isBeingDeleted(daemonSet)) return {};
     // An empty selector would adopt every pod in the namespace.
     if (labelSelectorFrom(daemonSet.spec?.selector).empty) {
       const message = 'This daemon set is selecting all pods. A non-empty selector is required.';
@@ -93,24 +94,26 @@ export class DaemonSetController extends KeyedLoop {
     const satisfied = this.#expectations.satisfied(daemonSet);
     const claimed = await this.#owned.claim(daemonSet, signal);
     const revisions = await this.#history.sync(daemonSet, signal);
+    if (await this.#mergeDuplicates(daemonSet, claimed, revisions, signal)) return {};
     const nowMs = clock.now();
     const observed: ObservedDaemonSet = {
       daemonSet,
       nodes: this.#nodes.list(),
       pods: claimed,
-      hash: revisions.update.metadata.labels?.[HASH_LABEL] ?? '',
+      hash: hashOf(revisions.update),
       nowMs,
       backoffLeftMs: (node) => this.#backoff.leftMs(backoffKey(daemonSet, node), nowMs),
     };
     // Each step of a rollout would wait for a timer, and an embedded cluster fires only a few of those when it settles.
     if (clock.virtual === undefined) this.pace(key, observed.nodes.length);
     const plan = planDaemonSet(observed);
-    const failure =
-      satisfied && !isBeingDeleted(daemonSet) ? await this.#applyPlan(key, observed, plan, signal) : undefined;
-    const live = new Set(claimed.map(({ metadata }) => derivedName(name, `-${metadata.labels?.[HASH_LABEL]}`)));
-    live.add(revisions.update.metadata.name);
-    await this.#history.truncate(daemonSet, revisions, live, signal);
-    const status = planStatus(observed);
+    const failure = satisfied ? await this.#applyPlan(key, observed, plan, signal) : undefined;
+    if (satisfied && failure === undefined) await this.#history.delete(planCleanup(observed, revisions), signal);
+    // A generation counts as observed only once a sync has acted on it.
+    const status = planStatus(
+      observed,
+      satisfied ? daemonSet.metadata.generation : daemonSet.status?.observedGeneration,
+    );
     if (!semanticDeepEqual(status, daemonSet.status ?? {})) {
       const options = { namespace, subresource: 'status', signal };
       await unlessGone(client.update(daemonSets, { ...daemonSet, status }, options));
@@ -123,6 +126,29 @@ export class DaemonSetController extends KeyedLoop {
     return { requeueAfterMs: next === Infinity ? undefined : next };
   }
 
+  /**
+   * Moves the pods of duplicate revisions to the latest one, and deletes the duplicates once the cache has no such pods. Resolves
+   * with whether it moved pods, whose events then requeue the DaemonSet.
+   */
+  async #mergeDuplicates(
+    daemonSet: Stored<DaemonSet>,
+    claimed: readonly Stored<Pod>[],
+    revisions: HistoryPlan,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const duplicates = duplicatesOf(daemonSet, revisions);
+    const hash = hashOf(revisions.update);
+    const hashes = new Set(duplicates.map(hashOf).filter((each) => each !== hash));
+    const moved = claimed.filter(({ metadata }) => hashes.has(metadata.labels?.[HASH_LABEL] ?? ''));
+    for (const { metadata } of moved) {
+      const { name, namespace, uid } = metadata;
+      const patch = { metadata: { uid, labels: { [HASH_LABEL]: hash } } };
+      await unlessGone(this.context.client.patch(pods, name, 'merge', patch, { namespace, signal }));
+    }
+    if (moved.length === 0) await this.#history.delete(duplicates, signal);
+    return moved.length > 0;
+  }
+
   /** Creates and deletes the planned pods. Resolves with the first error, if any. */
   async #applyPlan(
     key: string,
@@ -133,7 +159,7 @@ export class DaemonSetController extends KeyedLoop {
     const create = plan.create.slice(0, BURST_REPLICAS);
     const remove = plan.remove.slice(0, BURST_REPLICAS);
     if (create.length + remove.length === 0) return undefined;
-    for (const pod of remove) this.#recordTerminalPod(daemonSet, pod, nowMs);
+    for (const pod of plan.terminal.slice(0, BURST_REPLICAS)) this.#recordTerminalPod(daemonSet, pod, nowMs);
     this.#podControl.expect(daemonSet, { create: create.length, remove });
     const wanted = create.map((node) => podFromTemplate(templateForNode(daemonSet, node, hash), daemonSet, daemonSets));
     const [created, deleted] = await Promise.all([
@@ -151,7 +177,7 @@ export class DaemonSetController extends KeyedLoop {
       this.#backoff.replaced(backoffKey(daemonSet, node), nowMs);
       const message = `Found failed ${what}, will try to kill it`;
       this.#recorder.event(daemonSet, { type: 'Warning', reason: 'FailedDaemonPod', message });
-    } else if (pod.status?.phase === 'Succeeded') {
+    } else {
       const message = `Found succeeded ${what}, will try to delete it`;
       this.#recorder.event(daemonSet, { type: 'Normal', reason: 'SucceededDaemonPod', message });
     }
@@ -165,5 +191,5 @@ function backoffKey({ metadata }: Stored<DaemonSet>, node: string): string {
 
 /** Serializes the node fields that affect daemon pod placement. */
 function placementFacts({ metadata, spec }: Stored<Node>): string {
-  return JSON.stringify([metadata.labels, spec?.taints, spec?.unschedulable]);
+  return JSON.stringify([metadata.labels, spec?.taints]);
 }

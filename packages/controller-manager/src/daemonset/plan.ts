@@ -10,6 +10,8 @@ export interface DaemonSetPlan {
   /** Names of the nodes on which to create a pod. */
   readonly create: readonly string[];
   readonly remove: readonly Stored<Pod>[];
+  /** The pods of `remove` that are deleted because they have failed or succeeded. */
+  readonly terminal: readonly Stored<Pod>[];
   readonly requeueAfterMs: number | undefined;
 }
 
@@ -17,63 +19,53 @@ export interface DaemonSetPlan {
 interface NodePlan {
   readonly create: boolean;
   readonly remove: readonly Stored<Pod>[];
+  /** Further pods to delete, because they have failed or succeeded. */
+  readonly terminal?: readonly Stored<Pod>[];
   readonly requeueAfterMs?: number;
 }
 
 export function planDaemonSet(observed: ObservedDaemonSet): DaemonSetPlan {
-  const { daemonSet, nodes } = observed;
-  const create = new Set<string>();
-  const remove = new Set<Stored<Pod>>();
+  const { nodes } = observed;
+  const create: string[] = [];
+  const remove: Stored<Pod>[] = [];
+  const terminal: Stored<Pod>[] = [];
   let requeueAfterMs: number | undefined;
   const byNode = byNodeOf(observed.pods);
-  const desired = nodes.filter((node) => placementOn(daemonSet, node).shouldRun);
-  const surges = maxSurgeOf(daemonSet, desired.length) > 0;
   for (const node of nodes) {
     const name = node.metadata.name;
-    const plan = planNode(observed, node, byNode.get(name) ?? [], surges);
-    if (plan.create) create.add(name);
-    for (const pod of plan.remove) remove.add(pod);
+    const plan = planNode(observed, node, byNode.get(name) ?? []);
+    if (plan.create) create.push(name);
+    remove.push(...plan.remove);
+    terminal.push(...(plan.terminal ?? []));
     if (plan.requeueAfterMs !== undefined) requeueAfterMs = Math.min(requeueAfterMs ?? Infinity, plan.requeueAfterMs);
   }
   // Delete unscheduled pods whose target node is gone. No other controller removes them.
   const names = new Set(nodes.map(({ metadata }) => metadata.name));
   for (const [name, pods] of byNode)
     if (!names.has(name))
-      for (const pod of pods) if ((pod.spec?.nodeName ?? '') === '' && !isBeingDeleted(pod)) remove.add(pod);
-  // Plan the rolling update as if the deletions above had already happened.
-  const left = new Map(
-    desired.map(({ metadata: { name } }) => [
-      name,
-      (byNode.get(name) ?? []).filter((pod) => !isBeingDeleted(pod) && !isPodTerminal(pod) && !remove.has(pod)),
-    ]),
-  );
-  const update = planUpdate(observed, left);
-  for (const name of update.create) create.add(name);
-  for (const pod of update.remove) remove.add(pod);
-  return { create: [...create], remove: [...remove], requeueAfterMs };
+      for (const pod of pods) if ((pod.spec?.nodeName ?? '') === '' && !isBeingDeleted(pod)) remove.push(pod);
+  if (create.length + remove.length + terminal.length > 0)
+    return { create, remove: [...terminal, ...remove], terminal, requeueAfterMs };
+  // The rolling update goes on only when nothing else is left to do, and thus not while new pods are refused.
+  return { ...planUpdate(observed), terminal, requeueAfterMs };
 }
 
-function planNode(
-  observed: ObservedDaemonSet,
-  node: Stored<Node>,
-  present: readonly Stored<Pod>[],
-  surges: boolean,
-): NodePlan {
+function planNode(observed: ObservedDaemonSet, node: Stored<Node>, present: readonly Stored<Pod>[]): NodePlan {
   const { shouldRun, shouldContinueRunning } = placementOn(observed.daemonSet, node);
-  const alive = present.filter((pod) => !isBeingDeleted(pod));
+  const alive = present.filter((pod) => !isBeingDeleted(pod)).sort(oldestFirst);
   if (!shouldContinueRunning) return { create: false, remove: alive };
   if (present.length === 0) return { create: shouldRun, remove: [] };
-  const ended = alive.filter(isPodTerminal);
-  const running = alive.filter((pod) => !isPodTerminal(pod)).sort(oldestFirst);
-  const waitMs = ended.some(({ status }) => status?.phase === 'Failed')
-    ? observed.backoffLeftMs(node.metadata.name)
-    : 0;
-  const remove = waitMs > 0 ? ended.filter(({ status }) => status?.phase === 'Succeeded') : ended;
+  const running = alive.filter((pod) => !isPodTerminal(pod));
+  // Each step of the backoff deletes one failed pod.
+  const failed = alive.find(({ status }) => status?.phase === 'Failed');
+  const waitMs = failed === undefined ? 0 : observed.backoffLeftMs(node.metadata.name);
+  const terminal = alive.filter((pod) => pod.status?.phase === 'Succeeded' || (pod === failed && waitMs <= 0));
   const wait = waitMs > 0 ? { requeueAfterMs: waitMs } : {};
-  if (!surges) return { create: false, remove: [...remove, ...running.slice(1)], ...wait };
-  // With surge, a new pod need not wait for the old one to terminate. The backoff for failed pods still applies.
+  if (maxSurgeOf(observed.daemonSet, 1) === 0) return { create: false, remove: running.slice(1), terminal, ...wait };
+  // With surge, a new pod need not wait for the old one to terminate. Unlike upstream, it waits for the backoff, since a kubelet
+  // that rejects every pod would otherwise cause an unbounded number of them.
   const create = running.length === 0 && shouldRun && waitMs <= 0;
-  return { create, remove: [...remove, ...surplusOf(observed, running)], ...wait };
+  return { create, remove: surplusOf(observed, running), terminal, ...wait };
 }
 
 /** Returns a node's excess pods. Two may run only while the old one is ready and the new one is not yet available. */

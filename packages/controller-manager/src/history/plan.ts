@@ -18,6 +18,9 @@ import { sameTemplate } from '../same-template.ts';
 export const HASH_LABEL = 'controller-revision-hash';
 export const REVISION_HASH_LABEL = 'controller.kubernetes.io/hash';
 
+/** Upstream's default revisionHistoryLimit. */
+export const HISTORY_LIMIT = 10;
+
 export interface RevisionOwner {
   readonly object: Stored;
   readonly resource: Resource;
@@ -76,11 +79,10 @@ function ascending(a: Named<ControllerRevision>, b: Named<ControllerRevision>): 
 /** Finds or builds the revision of the current template. After a rollback, the old revision is renumbered as the latest. */
 export function planHistory(owner: RevisionOwner, present: readonly Named<ControllerRevision>[]): HistoryPlan {
   const revisions = present.toSorted(ascending);
-  const last = revisions.at(-1);
   const equal = revisions.findLast((each) => holdsTemplate(each, owner.template));
-  const next = (last?.revision ?? 0) + 1;
+  const next = (revisions.findLast((each) => !holdsTemplate(each, owner.template))?.revision ?? 0) + 1;
   if (equal !== undefined) {
-    if (equal === last) return { update: equal, write: 'none', all: revisions };
+    if (equal.revision >= next) return { update: equal, write: 'none', all: revisions };
     const update = { ...equal, revision: next };
     return { update, write: 'update', all: [...revisions.filter((each) => each !== equal), update] };
   }
@@ -103,12 +105,13 @@ export function planHistory(owner: RevisionOwner, present: readonly Named<Contro
   return { update, write: 'create', all: [...revisions, update] };
 }
 
-/** Returns the oldest revisions that are not `live` and exceed the history limit. */
+/** Returns the oldest revisions that are not `live` and exceed a StatefulSet's history limit. A negative limit keeps all. */
 export function planTruncation(
   all: readonly Named<ControllerRevision>[],
   live: ReadonlySet<string>,
-  limit: number,
+  limit = HISTORY_LIMIT,
 ): readonly Named<ControllerRevision>[] {
+  if (limit < 0) return [];
   const unused = all.filter(({ metadata }) => !live.has(metadata.name));
   return unused.slice(0, Math.max(0, unused.length - limit));
 }

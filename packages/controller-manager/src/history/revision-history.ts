@@ -9,6 +9,7 @@ import {
   type ControllerRevision,
   type KubeObject,
   type LabelSelector,
+  type Named,
   type PodTemplateSpec,
   type Resource,
   type Stored,
@@ -16,17 +17,13 @@ import {
 import { unlessGone, type Client, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { claim, claimCandidates, controllerIndex } from '../ownership/claim.ts';
-import { holdsTemplate, planHistory, planTruncation, type HistoryPlan, type RevisionOwner } from './plan.ts';
-
-/** Upstream's default revisionHistoryLimit: the number of unused revisions to keep. */
-const HISTORY_LIMIT = 10;
+import { holdsTemplate, planHistory, type HistoryPlan, type RevisionOwner } from './plan.ts';
 
 /** A workload with a revision history: a DaemonSet or StatefulSet. */
 interface Versioned extends KubeObject {
   readonly spec?: {
     readonly selector?: LabelSelector;
     readonly template?: PodTemplateSpec;
-    readonly revisionHistoryLimit?: number;
   };
   readonly status?: { readonly collisionCount?: number };
 }
@@ -107,14 +104,8 @@ export class RevisionHistory<O extends Versioned> {
     }
   }
 
-  /** Deletes the oldest revisions beyond the owner's history limit, except those named in `live`. */
-  async truncate(
-    object: Stored<O>,
-    { all }: HistoryPlan,
-    live: ReadonlySet<string>,
-    signal: AbortSignal,
-  ): Promise<void> {
-    for (const { metadata } of planTruncation(all, live, object.spec?.revisionHistoryLimit ?? HISTORY_LIMIT)) {
+  async delete(revisions: readonly Named<ControllerRevision>[], signal: AbortSignal): Promise<void> {
+    for (const { metadata } of revisions) {
       const { name, namespace } = metadata;
       await unlessGone(this.#client.delete(controllerRevisions, name, { namespace, signal }));
     }

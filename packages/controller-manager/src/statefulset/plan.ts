@@ -4,79 +4,133 @@ import {
   scaledValueFromIntOrPercent,
   type ControllerRevision,
   type Named,
+  type PersistentVolumeClaim,
   type Pod,
   type StatefulSet,
   type Stored,
 } from '@naru/api';
-import { isPodAvailable, isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
-import { hasOrdinal, identityLabels, ordinalOf, replicasOf, revisionOf, startOf } from './plan/identity.ts';
+import { isPodAvailable, isPodTerminal } from '../pod/plan/pod-state.ts';
+import { claimNames, isStale, planClaimOwners, storageMatches } from './plan/claims.ts';
+import { hasOrdinal, identityMatches, ordinalOf, replicasOf, revisionOf, startOf } from './plan/identity.ts';
 import { podOf } from './plan/pod.ts';
 
 /** Maximum number of actions before planning stops at a missing pod. `replicas` may be two billion; later syncs create the rest. */
 export const CREATIONS_MAX = 500;
+/** Maximum number of pods that a Parallel StatefulSet writes concurrently (upstream's value). */
+const BATCH_PODS_MAX = 500;
 
 export interface ObservedStatefulSet {
   readonly statefulSet: Stored<StatefulSet>;
   /** The pods that the StatefulSet controls. */
   readonly pods: readonly Stored<Pod>[];
+  /** Looks up a PVC in the StatefulSet's namespace. */
+  readonly claimOf: (name: string) => PersistentVolumeClaim | undefined;
   readonly currentRevision: Named<ControllerRevision>;
   readonly updateRevision: Named<ControllerRevision>;
   readonly nowMs: number;
 }
 
 export type StatefulSetAction =
+  /** Create the pod after its PVCs. */
   | { readonly type: 'create'; readonly pod: Named<Pod> }
-  | { readonly type: 'delete'; readonly pod: Stored<Pod> }
-  /** Restore the pod's identity labels, with which Services and users select a single pod. */
-  | { readonly type: 'label'; readonly pod: Stored<Pod>; readonly labels: Readonly<Record<string, string>> };
+  | { readonly type: 'delete'; readonly pod: Stored<Pod>; readonly isForUpdate?: true }
+  /** Create the missing PVCs of a Pending pod, and set their owners. */
+  | { readonly type: 'createClaims'; readonly pod: Stored<Pod> }
+  /** Set the owners of a condemned pod's PVCs. */
+  | { readonly type: 'ownClaims'; readonly pod: Stored<Pod> }
+  /** Restore the pod's identity labels and volumes, and the owners of its PVCs. */
+  | { readonly type: 'update'; readonly pod: Stored<Pod> };
 
-export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] {
-  const { statefulSet, pods, nowMs } = observed;
-  const start = startOf(statefulSet);
-  const end = start + replicasOf(statefulSet);
-  const minReadySeconds = statefulSet.spec?.minReadySeconds ?? 0;
-  const isAvailable = (pod: Stored<Pod>): boolean =>
-    pod.status?.phase === 'Running' && !isBeingDeleted(pod) && isPodAvailable(pod, minReadySeconds, nowMs);
+/** Actions that run concurrently. If one fails, the later batches do not run. */
+export type Batch = readonly StatefulSetAction[];
+
+/** Plans the replicas first, then the scale-down, and last the rolling update. */
+export function planActions(observed: ObservedStatefulSet): Batch[] {
+  const { statefulSet, pods } = observed;
   const ordered = statefulSet.spec?.podManagementPolicy !== 'Parallel';
-  const byOrdinal = new Map<number, Stored<Pod>>();
-  const condemned: { readonly ordinal: number; readonly pod: Stored<Pod> }[] = [];
-  for (const pod of pods) {
-    const ordinal = ordinalOf(statefulSet, pod);
-    if (ordinal === undefined) continue;
-    if (hasOrdinal(statefulSet, ordinal)) byOrdinal.set(ordinal, pod);
-    else condemned.push({ ordinal, pod });
+  const members = pods
+    .map((pod) => [ordinalOf(statefulSet, pod) ?? -1, pod] as const)
+    .filter(([ordinal]) => ordinal >= 0)
+    .sort(([a], [b]) => b - a);
+  // Both are in descending order.
+  const replicas = new Map(members.filter(([ordinal]) => hasOrdinal(statefulSet, ordinal)));
+  const condemned = members.filter(([ordinal]) => !hasOrdinal(statefulSet, ordinal)).map(([, pod]) => pod);
+  const inBatches = (steps: readonly Batch[]): Batch[] =>
+    ordered ? steps.flat().map((action) => [action]) : slowStart(steps);
+
+  const steps: Batch[] = [];
+  let count = 0;
+  for (let ordinal = startOf(statefulSet); hasOrdinal(statefulSet, ordinal); ordinal++) {
+    const pod = replicas.get(ordinal);
+    // With OrderedReady, an unavailable pod blocks all progress, even if it has an outdated template.
+    const blocks = ordered && (pod?.status?.phase !== 'Running' || !isAvailable(observed, pod));
+    const actions = pod === undefined ? planCreation(observed, ordinal) : planReplica(observed, pod, { blocks });
+    steps.push(actions);
+    count += actions.length;
+    if (blocks || (pod === undefined && count >= CREATIONS_MAX)) return inBatches(steps);
   }
-  const actions: StatefulSetAction[] = [];
-  for (let ordinal = start; ordinal < end; ordinal++) {
-    const pod = byOrdinal.get(ordinal);
-    if (pod === undefined) {
-      actions.push(creationOf(observed, ordinal));
-      if (ordered || actions.length >= CREATIONS_MAX) return actions;
-      continue;
-    }
-    if (isPodTerminal(pod)) {
-      // Delete a terminal pod, so that it can be recreated under the same name.
-      if (!isBeingDeleted(pod)) actions.push({ type: 'delete', pod });
-      if (ordered) return actions;
-      continue;
-    }
-    const labels = identityLabels(pod.metadata.name, ordinal);
-    if (Object.entries(labels).some(([name, value]) => pod.metadata.labels?.[name] !== value))
-      actions.push({ type: 'label', pod, labels });
-    // With OrderedReady, an unavailable pod blocks all progress, even if it has an outdated template (as upstream).
-    if (ordered && !isAvailable(pod)) return actions;
-  }
-  condemned.sort((a, b) => b.ordinal - a.ordinal);
-  const isHealthy = (pod: Stored<Pod>): boolean =>
-    pod.status?.phase === 'Running' && !isBeingDeleted(pod) && isPodReady(pod);
-  const firstUnhealthy = condemned.findLast(({ pod }) => !isHealthy(pod))?.pod;
-  for (const { pod } of condemned) {
-    // With OrderedReady, an unavailable pod is not scaled down while a lower condemned pod is also unhealthy (as upstream).
-    if (ordered && !isAvailable(pod) && pod !== firstUnhealthy) return actions;
-    if (!isBeingDeleted(pod)) actions.push({ type: 'delete', pod });
-    if (ordered) return actions;
-  }
-  return [...actions, ...planUpdate(observed, byOrdinal, isAvailable)];
+  const batches = [
+    ...inBatches(steps),
+    // The owners come first, because a PVC may have to be garbage collected with its pod.
+    ...inBatches(condemned.map((pod) => (ownersMatch(observed, pod) ? [] : [{ type: 'ownClaims', pod }]))),
+  ];
+  const [highest] = condemned;
+  if (!ordered || highest === undefined)
+    return [...batches, ...inBatches(condemned.map(planDeletion)), ...planUpdate(observed, replicas)];
+  // An unavailable pod is not scaled down while a lower one is unavailable too.
+  const firstUnavailable = condemned.findLast((pod) => !isAvailable(observed, pod));
+  const waits =
+    highest !== firstUnavailable && (highest.status?.phase !== 'Running' || !isAvailable(observed, highest));
+  return waits ? batches : [...batches, ...inBatches([planDeletion(highest)])];
+}
+
+/** Merges the actions of 1, 2, 4… pods. Pods without an action count too, which decides the ordinals that a failure holds up. */
+function slowStart(steps: readonly Batch[]): Batch[] {
+  const batches: Batch[] = [];
+  for (let from = 0, size = 1; from < steps.length; from += size, size = Math.min(2 * size, BATCH_PODS_MAX))
+    batches.push(steps.slice(from, from + size).flat());
+  return batches.filter((batch) => batch.length > 0);
+}
+
+function isAvailable({ statefulSet, nowMs }: ObservedStatefulSet, pod: Stored<Pod>): boolean {
+  return !isBeingDeleted(pod) && isPodAvailable(pod, statefulSet.spec?.minReadySeconds ?? 0, nowMs);
+}
+
+/** The PVCs of a pod, with undefined for each missing one. */
+function claimsOf(
+  { statefulSet, claimOf }: ObservedStatefulSet,
+  podName: string,
+): (PersistentVolumeClaim | undefined)[] {
+  return [...claimNames(statefulSet, podName).values()].map(claimOf);
+}
+
+function ownersMatch(observed: ObservedStatefulSet, pod: Stored<Pod>): boolean {
+  return claimsOf(observed, pod.metadata.name).every(
+    (claim) => claim === undefined || planClaimOwners(observed.statefulSet, pod, claim) === undefined,
+  );
+}
+
+function planDeletion(pod: Stored<Pod>): Batch {
+  return isBeingDeleted(pod) ? [] : [{ type: 'delete', pod }];
+}
+
+function planReplica(observed: ObservedStatefulSet, pod: Stored<Pod>, { blocks }: { readonly blocks: boolean }): Batch {
+  // Delete a terminal pod, so that it can be recreated under the same name.
+  if (isPodTerminal(pod)) return planDeletion(pod);
+  const hasOwners = ownersMatch(observed, pod);
+  const needsClaims =
+    pod.status?.phase === 'Pending' &&
+    (!hasOwners || claimsOf(observed, pod.metadata.name).some((claim) => claim === undefined || isBeingDeleted(claim)));
+  if (needsClaims) return [{ type: 'createClaims', pod }];
+  const isConsistent = identityMatches(pod) && storageMatches(observed.statefulSet, pod) && hasOwners;
+  return blocks || isConsistent ? [] : [{ type: 'update', pod }];
+}
+
+function planCreation(observed: ObservedStatefulSet, ordinal: number): Batch {
+  const { statefulSet } = observed;
+  const name = `${statefulSet.metadata.name}-${ordinal}`;
+  const waits = claimsOf(observed, name).some((claim) => claim !== undefined && isStale(statefulSet, name, claim));
+  return waits ? [] : [creationOf(observed, ordinal)];
 }
 
 /** The pod is built on first use. Hundreds of copies of a large template take seconds, and slow start may need only one. */
@@ -94,11 +148,8 @@ function creationOf(observed: ObservedStatefulSet, ordinal: number): StatefulSet
  * Deletes outdated pods from the highest ordinal down to the partition: first all that are unavailable, which cost no
  * availability, and then available ones within maxUnavailable.
  */
-function planUpdate(
-  { statefulSet, updateRevision }: ObservedStatefulSet,
-  byOrdinal: ReadonlyMap<number, Stored<Pod>>,
-  isAvailable: (pod: Stored<Pod>) => boolean,
-): StatefulSetAction[] {
+function planUpdate(observed: ObservedStatefulSet, replicas: ReadonlyMap<number, Stored<Pod>>): Batch[] {
+  const { statefulSet, updateRevision } = observed;
   const { type, rollingUpdate } = statefulSet.spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return [];
   const total = replicasOf(statefulSet);
@@ -106,16 +157,18 @@ function planUpdate(
     1,
     scaledValueFromIntOrPercent(rollingUpdate?.maxUnavailable ?? 1, { total, roundUp: false }),
   );
-  const budget = maxUnavailable - (total - [...byOrdinal.values()].filter(isAvailable).length);
+  const available = new Set([...replicas.values()].filter((pod) => isAvailable(observed, pod)));
+  const budget = Math.max(0, maxUnavailable - (total - available.size));
   const partition = startOf(statefulSet) + (rollingUpdate?.partition ?? 0);
-  const outdated = [...byOrdinal]
+  const outdated = [...replicas]
     .filter(([ordinal, pod]) => ordinal >= partition && revisionOf(pod) !== updateRevision.metadata.name)
-    .sort(([a], [b]) => b - a)
     .map(([, pod]) => pod);
   return [
-    ...outdated.filter((pod) => !isAvailable(pod) && !isBeingDeleted(pod) && !isPodTerminal(pod)),
-    ...outdated.filter(isAvailable).slice(0, Math.max(0, budget)),
-  ].map((pod) => ({ type: 'delete', pod }));
+    ...outdated.filter((pod) => !available.has(pod)),
+    ...outdated.filter((pod) => available.has(pod)).slice(0, budget),
+  ]
+    .filter((pod) => !isBeingDeleted(pod) && !isPodTerminal(pod))
+    .map((pod) => [{ type: 'delete', pod, isForUpdate: true }]);
 }
 
 /** The revision for a new pod: the current revision below the partition, and otherwise the update revision. */

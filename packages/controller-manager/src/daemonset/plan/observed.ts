@@ -1,5 +1,7 @@
-import { parseTime, type DaemonSet, type Node, type Pod, type Stored } from '@naru/api';
-import { targetNodeOf } from './placement.ts';
+import { isBeingDeleted, parseTime, type DaemonSet, type Node, type Pod, type Stored } from '@naru/api';
+import { HASH_LABEL } from '../../history/plan.ts';
+import { isPodTerminal } from '../../pod/plan/pod-state.ts';
+import { GENERATION_LABEL, targetNodeOf, templateGenerationOf } from './placement.ts';
 
 export interface ObservedDaemonSet {
   readonly daemonSet: Stored<DaemonSet>;
@@ -13,14 +15,22 @@ export interface ObservedDaemonSet {
   readonly backoffLeftMs: (node: string) => number;
 }
 
+/** Groups the pods by node. A terminal pod that only awaits its removal no longer occupies the node. */
 export function byNodeOf(pods: readonly Stored<Pod>[]): Map<string, Stored<Pod>[]> {
   return Map.groupBy(
-    pods.filter((pod) => targetNodeOf(pod) !== undefined),
+    pods.filter((pod) => targetNodeOf(pod) !== undefined && !(isPodTerminal(pod) && isBeingDeleted(pod))),
     (pod) => targetNodeOf(pod) ?? '',
   );
 }
 
 export function oldestFirst(a: Stored<Pod>, b: Stored<Pod>): number {
   const scheduled = Number((b.spec?.nodeName ?? '') !== '') - Number((a.spec?.nodeName ?? '') !== '');
-  return scheduled || parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
+  const older = parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
+  return scheduled || older || (a.metadata.name < b.metadata.name ? -1 : 1);
+}
+
+/** Whether the pod has the hash or the generation of the current template. */
+export function isPodUpdated({ daemonSet, hash }: ObservedDaemonSet, { metadata: { labels } }: Stored<Pod>): boolean {
+  const generation = templateGenerationOf(daemonSet);
+  return labels?.[HASH_LABEL] === hash || (generation !== undefined && labels?.[GENERATION_LABEL] === generation);
 }

@@ -29,13 +29,17 @@ function daemonTolerations(hostNetwork: boolean): readonly Toleration[] {
   ];
 }
 
-/** Annotation in which the API server counts a DaemonSet's template changes. */
-const TEMPLATE_GENERATION = 'deprecated.daemonset.template.generation';
+export const GENERATION_LABEL = 'pod-template-generation';
+
+/** The number of a DaemonSet's template changes, which the API server counts. */
+export function templateGenerationOf({ metadata }: Stored<DaemonSet>): string | undefined {
+  return metadata.annotations?.['deprecated.daemonset.template.generation'];
+}
 
 /** The pod template for one node, with the daemon tolerations, the revision hash and a node affinity for that node. */
 export function templateForNode(daemonSet: Stored<DaemonSet>, node: string, hash: string): PodTemplateSpec {
   const { metadata, spec } = daemonSet.spec?.template ?? {};
-  const generation = daemonSet.metadata.annotations?.[TEMPLATE_GENERATION];
+  const generation = templateGenerationOf(daemonSet);
   const ours = daemonTolerations(spec?.hostNetwork === true);
   const isSame = (a: Toleration, b: Toleration): boolean =>
     a.key === b.key && a.operator === b.operator && a.effect === b.effect && (a.value ?? '') === (b.value ?? '');
@@ -50,7 +54,7 @@ export function templateForNode(daemonSet: Stored<DaemonSet>, node: string, hash
       ...metadata,
       labels: {
         ...metadata?.labels,
-        ...(generation === undefined ? {} : { 'pod-template-generation': generation }),
+        ...(generation === undefined ? {} : { [GENERATION_LABEL]: generation }),
         [HASH_LABEL]: hash,
       },
     },

@@ -1,14 +1,14 @@
 import type { DaemonSet } from '@naru/api';
-import { HASH_LABEL } from '../../history/plan.ts';
 import { isPodAvailable, isPodReady } from '../../pod/plan/pod-state.ts';
 import { withoutZeros } from '../../without-zeros.ts';
-import { byNodeOf, type ObservedDaemonSet, oldestFirst } from './observed.ts';
+import { byNodeOf, isPodUpdated, type ObservedDaemonSet, oldestFirst } from './observed.ts';
 import { placementOn } from './placement.ts';
 
 type DaemonSetStatus = NonNullable<DaemonSet['status']>;
 
 /** Computes the DaemonSet's status from its pods and the nodes. */
-export function planStatus({ daemonSet, nodes, pods, hash, nowMs }: ObservedDaemonSet): DaemonSetStatus {
+export function planStatus(observed: ObservedDaemonSet, observedGeneration: number | undefined): DaemonSetStatus {
+  const { daemonSet, nodes, pods, nowMs } = observed;
   const byNode = byNodeOf(pods);
   const minReadySeconds = daemonSet.spec?.minReadySeconds ?? 0;
   const counts = { desired: 0, current: 0, misscheduled: 0, ready: 0, updated: 0, available: 0 };
@@ -24,7 +24,7 @@ export function planStatus({ daemonSet, nodes, pods, hash, nowMs }: ObservedDaem
     counts.current++;
     if (isPodReady(oldest)) counts.ready++;
     if (isPodAvailable(oldest, minReadySeconds, nowMs)) counts.available++;
-    if (oldest.metadata.labels?.[HASH_LABEL] === hash) counts.updated++;
+    if (isPodUpdated(observed, oldest)) counts.updated++;
   }
   const { collisionCount, conditions } = daemonSet.status ?? {};
   return {
@@ -36,7 +36,7 @@ export function planStatus({ daemonSet, nodes, pods, hash, nowMs }: ObservedDaem
       updatedNumberScheduled: counts.updated,
       numberAvailable: counts.available,
       numberUnavailable: counts.desired - counts.available,
-      observedGeneration: daemonSet.metadata.generation ?? 0,
+      observedGeneration: observedGeneration ?? 0,
     }),
     ...(collisionCount === undefined ? {} : { collisionCount }),
     ...(conditions === undefined ? {} : { conditions }),

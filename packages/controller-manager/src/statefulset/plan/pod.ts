@@ -10,7 +10,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { HASH_LABEL, templateOf } from '../../history/plan.ts';
-import { claimNames } from './claims.ts';
+import { volumesFor } from './claims.ts';
 import { identityLabels } from './identity.ts';
 
 export function podOf(
@@ -22,14 +22,7 @@ export function podOf(
   const { name: setName } = statefulSet.metadata;
   const namespace = namespaceOf(statefulSet);
   const name = `${setName}-${ordinal}`;
-  const claims = claimNames(statefulSet, name);
-  const volumes = [
-    ...[...claims].map(([volume, claimName]) => ({
-      name: volume,
-      persistentVolumeClaim: { claimName },
-    })),
-    ...(template.spec?.volumes ?? []).filter((volume) => !claims.has(volume.name)),
-  ];
+  const volumes = volumesFor(statefulSet, name, template.spec?.volumes);
   const { labels, annotations, finalizers } = template.metadata ?? {};
   return {
     apiVersion: 'v1',

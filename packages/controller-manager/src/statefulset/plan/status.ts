@@ -1,26 +1,24 @@
 /** Computes a StatefulSet's status and detects the completion of an update. */
-import { isBeingDeleted, type StatefulSet } from '@naru/api';
-import { isPodAvailable, isPodReady, isPodTerminal } from '../../pod/plan/pod-state.ts';
+import { isBeingDeleted, type Pod, type StatefulSet } from '@naru/api';
+import { isPodAvailable, isPodReady } from '../../pod/plan/pod-state.ts';
 import { withoutZeros } from '../../without-zeros.ts';
 import { ordinalOf, replicasOf, revisionOf } from './identity.ts';
 import type { ObservedStatefulSet } from '../plan.ts';
 
 type StatefulSetStatus = NonNullable<StatefulSet['status']>;
 
-export function planStatus({
-  statefulSet,
-  pods,
-  currentRevision,
-  updateRevision,
-  nowMs,
-}: ObservedStatefulSet): StatefulSetStatus {
+/** `replaced` has the pods that this sync has deleted for an update. */
+export function planStatus(
+  { statefulSet, pods, currentRevision, updateRevision, nowMs }: ObservedStatefulSet,
+  replaced: ReadonlySet<Pod> = new Set(),
+): StatefulSetStatus {
   const minReadySeconds = statefulSet.spec?.minReadySeconds ?? 0;
   const current = currentRevision.metadata.name;
   const update = updateRevision.metadata.name;
-  const ours = pods.filter((pod) => ordinalOf(statefulSet, pod) !== undefined && !isPodTerminal(pod));
-  const ready = ours.filter((pod) => isPodReady(pod));
+  const ours = pods.filter((pod) => ordinalOf(statefulSet, pod) !== undefined);
+  const ready = ours.filter((pod) => pod.status?.phase === 'Running' && isPodReady(pod));
   const of = (revision: string): number =>
-    ours.filter((pod) => !isBeingDeleted(pod) && revisionOf(pod) === revision).length;
+    ours.filter((pod) => !isBeingDeleted(pod) && !replaced.has(pod) && revisionOf(pod) === revision).length;
   const counts = {
     readyReplicas: ready.length,
     availableReplicas: ready.filter((pod) => isPodAvailable(pod, minReadySeconds, nowMs)).length,
@@ -28,8 +26,7 @@ export function planStatus({
     updatedReplicas: of(update),
   };
   const count = replicasOf(statefulSet);
-  const complete =
-    current !== update && counts.updatedReplicas === count && ours.length === count && ready.length === count;
+  const complete = counts.updatedReplicas === count && ours.length === count && ready.length === count;
   const { collisionCount, conditions } = statefulSet.status ?? {};
   return {
     replicas: ours.length,
