@@ -330,6 +330,12 @@ async function jobDeletions(t: Test, api: ApiFixture): Promise<void> {
   t.strictSame(foreground.body.metadata['finalizers'], ['foregroundDeletion'], 'its finalizer overrides the default');
   await release('foreground');
 
+  await create('again', ['example.com/x']);
+  await api.request('DELETE', `${jobs}/again?propagationPolicy=Background`);
+  const again = await api.request('DELETE', `${jobs}/again`);
+  t.strictSame(again.body.metadata['finalizers'], ['example.com/x', 'orphan'], 'the default applies to each request');
+  await release('again');
+
   await create('listed');
   t.equal((await api.request('DELETE', jobs)).status, 200);
   const listed = await api.request('GET', `${jobs}/listed`);

@@ -68,6 +68,67 @@ await t.test('a shorter grace period does not move the deletionTimestamp into th
   }
 });
 
+await t.test('watchers see the deletionTimestamp of a pod before its immediate deletion', async (t) => {
+  const pods = '/api/v1/namespaces/default/pods';
+  const force = { gracePeriodSeconds: 0 };
+  const remove = async (body: object) => await api.request('DELETE', `${pods}/now`, { body });
+  const evict = async () =>
+    await api.request('POST', `${pods}/now/eviction`, {
+      body: { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: 'now' }, deleteOptions: force },
+    });
+  const cases: [string, object, (resourceVersion: unknown) => Promise<unknown>, string[]][] = [
+    ['--force', {}, async () => await remove(force), []],
+    [
+      'a precondition',
+      {},
+      async (resourceVersion) => await remove({ ...force, preconditions: { resourceVersion } }),
+      [],
+    ],
+    ['no grace period in the spec', { terminationGracePeriodSeconds: 0 }, async () => await remove({}), []],
+    ['an unscheduled pod', { nodeName: '' }, async () => await remove({}), []],
+    ['a terminating pod', {}, async () => [await remove({}), await remove(force)], ['MODIFIED 30']],
+    ['an eviction', {}, evict, ['MODIFIED undefined']],
+    ['a collection', {}, async () => await api.request('DELETE', `${pods}?labelSelector=now`, { body: force }), []],
+  ];
+  for (const [name, spec, act, before] of cases) {
+    const metadata = { name: 'now', labels: { now: '' } };
+    const { body } = await api.request('POST', pods, {
+      body: { metadata, spec: { nodeName: 'n', containers: [{ name: 'c', image: 'i' }], ...spec } },
+    });
+    const { resourceVersion } = body.metadata;
+    await settle();
+    await act(resourceVersion);
+    const seen: string[] = [];
+    for await (const { type, object } of api.watch(`${pods}?watch=true&resourceVersion=${resourceVersion}`)) {
+      seen.push(`${type} ${String(object.metadata['deletionGracePeriodSeconds'])}`);
+      if (type === 'DELETED') break;
+    }
+    t.same(seen, [...before, 'MODIFIED 0', 'DELETED 0'], name);
+  }
+});
+
+await t.test('a repeated deletion shortens the grace period of a pod that has finished meanwhile', async (t) => {
+  const pods = '/api/v1/namespaces/default/pods';
+  await api.request('POST', pods, {
+    body: { metadata: { name: 'done' }, spec: { nodeName: 'n', containers: [{ name: 'c', image: 'i' }] } },
+  });
+  await api.request('DELETE', `${pods}/done`);
+  const failed = { type: 'application/merge-patch+json', body: { status: { phase: 'Failed' } } };
+  await api.request('PATCH', `${pods}/done/status`, failed);
+  await api.request('DELETE', `${pods}/done?gracePeriodSeconds=10`);
+  t.match((await api.request('GET', `${pods}/done`)).body.metadata, { deletionGracePeriodSeconds: 10 });
+});
+
+await t.test('an Event gets no finalizer of the garbage collector, which does not watch Events', async (t) => {
+  const events = '/api/v1/namespaces/default/events';
+  for (const policy of ['Foreground', 'Orphan']) {
+    const body = { metadata: { name: 'e' }, involvedObject: { namespace: 'default' } };
+    t.equal((await api.request('POST', events, { body })).status, 201);
+    await api.request('DELETE', `${events}/e?propagationPolicy=${policy}`);
+    t.equal((await api.request('GET', `${events}/e`)).status, 404, policy);
+  }
+});
+
 await t.test('an eviction that a disruption budget refuses names the cause', async (t) => {
   const pods = '/api/v1/namespaces/default/pods';
   const budgets = '/apis/policy/v1/namespaces/default/poddisruptionbudgets';

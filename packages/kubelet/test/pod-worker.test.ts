@@ -178,6 +178,19 @@ await t.test('a lookup by name finds the current pod, not a force-deleted one of
   t.equal(node.workers.find('default', 'same')?.uid, living.metadata.uid);
 });
 
+for (const kubelet of ['running', 'down'])
+  await t.test(`a pod that is force-deleted while the kubelet is ${kubelet} gets 2 s to stop`, async (t) => {
+    await using node = new TestNode();
+    node.runtime.programs['main'] = {};
+    await node.start();
+    node.create('db', { terminationGracePeriodSeconds: 50 });
+    await node.clock.advance(1000);
+    if (kubelet === 'down') await node.restart(() => node.delete('db', 0));
+    else node.delete('db', 0);
+    await node.clock.advance(5000);
+    t.same(calls(node, /end/u), ['3 end main-0 137']);
+  });
+
 await t.test('a pod that is deleted before it has run becomes Failed', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['main'] = { startMs: 60_000 };

@@ -7,8 +7,10 @@ import {
   fieldInvalid,
   fieldNotSupported,
   formatTime,
+  isNotFound,
   newConflict,
   newInvalid,
+  newNotFound,
   pushAll,
   type DeleteOptions,
   type FieldError,
@@ -26,7 +28,9 @@ import {
 } from './generic-registry.ts';
 import { isNode } from '../authorization/node-authorizer.ts';
 import type { RequestContext } from '../request/request-context.ts';
+import { isStoreFull } from '../storage/storage-errors.ts';
 import { isNamespace } from './admission.ts';
+import type { Strategy } from './strategy.ts';
 
 const orphanFinalizer = 'orphan';
 const foregroundFinalizer = 'foregroundDeletion';
@@ -67,7 +71,11 @@ export async function deleteObject(
   options: DeleteOptions,
   context: DeleteContext,
 ): Promise<UpdatedObject> {
+  const { namespace } = context;
+  /** The object's UID, if the request ends its grace period. It is then removed by a second write. */
+  let expired: string | undefined;
   const step: UpdateStep = async (old) => {
+    expired = undefined;
     // Only a strategy modifies anything below the top level and the metadata.
     const object =
       registry.strategy.prepareForDelete === undefined ? { ...old, metadata: { ...old.metadata } } : cloneJson(old);
@@ -88,11 +96,36 @@ export async function deleteObject(
     const remove = isNamespace(registry.resource)
       ? markNamespace(object, options, registry, context)
       : markObject(object, options, registry, context);
+    const isGraceful = registry.strategy.gracePeriodSeconds !== undefined;
+    if (remove && isGraceful && old.metadata.deletionGracePeriodSeconds !== 0 && !context.dryRun) {
+      // Watchers get a removed object as it was stored, and the kubelet must learn that the pod has no grace period left.
+      expired = old.metadata.uid;
+      return { object };
+    }
     // A removed object is returned unchanged, unless it was terminating or has a grace period that this request updates.
-    const isMarked = old.metadata.deletionTimestamp !== undefined || registry.strategy.gracePeriodSeconds !== undefined;
+    const isMarked = old.metadata.deletionTimestamp !== undefined || isGraceful;
     return { object: remove && !isMarked ? old : object, remove };
   };
-  return await registry.guaranteedUpdate(context.namespace, name, context, step);
+  const remove: UpdateStep = (object) => {
+    if (object.metadata.uid !== expired) throw newNotFound(registry.resource, name);
+    return Promise.resolve({ object, remove: true });
+  };
+  let marked: UpdatedObject;
+  try {
+    marked = await registry.guaranteedUpdate(namespace, name, context, step);
+  } catch (error) {
+    // A full store refuses updates, and needs deletions to recover.
+    if (expired === undefined || !isStoreFull(error)) throw error;
+    return await registry.guaranteedUpdate(namespace, name, context, remove);
+  }
+  if (expired === undefined) return marked;
+  try {
+    return await registry.guaranteedUpdate(namespace, name, context, remove, marked);
+  } catch (error) {
+    // Any write to the marked pod removes it too.
+    if (isNotFound(error)) return { ...marked, effect: 'removed' };
+    throw error;
+  }
 }
 
 /** Whether a deletion is under way that this request cannot speed up. The request then changes nothing, and skips admission. */
@@ -161,12 +194,12 @@ function gracePeriodOf(
   options: DeleteOptions,
   registry: GenericRegistry,
 ): number | undefined {
-  const grace = registry.strategy.gracePeriodSeconds?.(object, requestedGracePeriod(options));
-  const { deletionTimestamp, deletionGracePeriodSeconds } = object.metadata;
+  const requested = requestedGracePeriod(options);
+  const grace = registry.strategy.gracePeriodSeconds?.(object, requested);
+  const { deletionTimestamp, deletionGracePeriodSeconds: pending = 0 } = object.metadata;
   if (grace === undefined || deletionTimestamp === undefined) return grace;
-  const pending = deletionGracePeriodSeconds ?? 0;
-  // The grace period of a pending deletion can only be shortened.
-  return pending < grace ? pending : grace;
+  // The grace period of a pending deletion can only be shortened, and only by the request.
+  return requested === undefined || pending < requested ? pending : requested;
 }
 
 /** Sets deletionTimestamp, or moves it earlier if the grace period is shortened, but not into the past. */
@@ -200,18 +233,16 @@ function durationMs(seconds: number): number {
 function finalizersFor(
   metadata: ObjectMeta,
   options: DeleteOptions,
-  defaultPropagation: 'Background' | 'Orphan' | undefined,
+  defaultPropagation: Strategy['defaultPropagation'],
 ): string[] {
   const present = metadata.finalizers ?? [];
   const others = present.filter((each) => each !== orphanFinalizer && each !== foregroundFinalizer);
+  if (defaultPropagation === 'Unsupported') return others;
   const { orphanDependents, propagationPolicy } = options;
   const hasExplicitPolicy = orphanDependents !== undefined || propagationPolicy !== undefined;
   const orphan = hasExplicitPolicy
     ? orphanDependents === true || propagationPolicy === 'Orphan'
-    : present.includes(orphanFinalizer) ||
-      (defaultPropagation === 'Orphan' &&
-        metadata.deletionTimestamp === undefined &&
-        !present.includes(foregroundFinalizer));
+    : present.includes(orphanFinalizer) || (defaultPropagation === 'Orphan' && !present.includes(foregroundFinalizer));
   const foreground = hasExplicitPolicy
     ? propagationPolicy === 'Foreground'
     : !orphan && present.includes(foregroundFinalizer);

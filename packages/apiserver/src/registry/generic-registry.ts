@@ -359,15 +359,20 @@ export class GenericRegistry {
   /**
    * Applies `step` to the latest version of an object. The first attempt uses the cached object, which may be stale; retries use
    * the store's. A no-op update writes nothing, and is confirmed against the store before it returns.
+   * @param latest the request's own write, which the cache may not have yet
    */
   async guaranteedUpdate(
     namespace: string,
     name: string,
     context: WriteContext,
     step: UpdateStep,
+    latest?: WrittenObject,
   ): Promise<UpdatedObject> {
     const key = this.keyOf(namespace, name);
-    const cached = this.cache.get(key);
+    const cached =
+      latest === undefined
+        ? this.cache.get(key)
+        : { bytes: latest.bytes, revision: Number(latest.object.metadata.resourceVersion) };
     // A dry run reads from the store, because it has no compare-and-swap that would detect a stale cache.
     let isFresh = cached === undefined || context.dryRun;
     let current: StoredValue | undefined =
@@ -694,11 +699,10 @@ export function checkPreconditions(
     throw newModifiedConflict(resource, name);
 }
 
-/** Whether this update removes the last finalizer of a terminating object with no grace period, so that it must be deleted. */
+/** Whether this update leaves a terminating object with no finalizer and no grace period, so that it must be deleted. */
 function shouldDeleteDuringUpdate(object: UnstructuredObject, old: UnstructuredObject): boolean {
   return (
     old.metadata.deletionTimestamp !== undefined &&
-    (old.metadata.finalizers ?? []).length > 0 &&
     (object.metadata.finalizers ?? []).length === 0 &&
     (old.metadata.deletionGracePeriodSeconds ?? 0) === 0 &&
     // A namespace's `spec.finalizers` must be empty too.

@@ -66,8 +66,8 @@ export interface Strategy<T extends KubeObject = UnstructuredObject> {
   gracePeriodSeconds?(object: T, requested: number | undefined): number | undefined;
   /** Fields usable in field selectors besides metadata.name and metadata.namespace, each with a function that gets its value. */
   readonly selectableFields?: Readonly<Record<string, FieldGetter<T>['get']>>;
-  /** The propagation policy of a DELETE that does not specify one. Default: Background. */
-  readonly defaultPropagation?: 'Background' | 'Orphan';
+  /** The propagation policy of a DELETE that does not specify one. Default: Background. `Unsupported` ignores every policy. */
+  readonly defaultPropagation?: 'Orphan' | 'Unsupported';
   /** The warning for a DELETE that does not specify a propagation policy. */
   readonly orphanWarning?: string;
   /** Whether a PUT creates a missing object, as upstream allows for some kinds. Default: false. */

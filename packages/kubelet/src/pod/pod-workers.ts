@@ -3,6 +3,7 @@ import type { Informer } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import type { DraManager } from '../dra/dra-manager.ts';
 import type { KubeletMetrics } from '../kubelet-metrics.ts';
+import { specOf } from '../plan/pod-spec.ts';
 import { restoredPod } from '../plan/restored-pod.ts';
 import { labels, type PodSandbox, type RuntimeService } from '../runtime-service.ts';
 import type { PodStorage } from './pod-storage.ts';
@@ -204,7 +205,7 @@ export class PodWorkers implements AsyncDisposable {
         this.#workers.get(metadata.uid)?.sandboxStopped();
   }
 
-  /** Gracefully terminates the pods that were deleted while the kubelet was down, and releases the resources of unknown pods. */
+  /** Terminates the pods that were deleted while the kubelet was down, and releases the resources of unknown pods. */
   async #terminateOrphans(): Promise<void> {
     const { runtime, storage, dra, logger } = this.#options;
     for (const sandbox of await runtime.listPodSandbox()) {
@@ -212,7 +213,9 @@ export class PodWorkers implements AsyncDisposable {
       if (this.#workers.has(uid)) continue;
       logger.info({ pod: `${namespace}/${name}` }, 'terminating orphaned pod');
       const containers = await runtime.listContainers({ labelSelector: { [labels.podUid]: uid } });
-      this.#add(restoredPod(sandbox, containers)).remove();
+      const pod = restoredPod(sandbox, containers);
+      // Its replacement may already run, so it gets the grace period of a force-deleted pod.
+      this.#add({ ...pod, spec: { ...specOf(pod), terminationGracePeriodSeconds: 0 } }).remove();
     }
     dra?.removeOrphans((uid) => this.#workers.has(uid));
     await storage.removeOrphans((uid) => this.#workers.has(uid));

@@ -238,14 +238,13 @@ export class TestNode implements AsyncDisposable {
     if (pod === undefined) return;
     const { metadata } = pod;
     const seconds = gracePeriodSeconds ?? pod.spec?.terminationGracePeriodSeconds ?? 30;
-    if (seconds === 0 && (metadata.finalizers ?? []).length === 0) {
-      this.#pods.delete(name);
-      for (const { deleted } of this.#handlers) deleted?.(pod);
-      return;
-    }
     const deletionTimestamp = metadata.deletionTimestamp ?? new Date(this.clock.now() + seconds * 1000).toISOString();
     const deletionGracePeriodSeconds = Math.min(seconds, metadata.deletionGracePeriodSeconds ?? Infinity);
-    this.update(name, (old) => ({ ...old, metadata: { ...metadata, deletionTimestamp, deletionGracePeriodSeconds } }));
+    const marked = { ...pod, metadata: { ...metadata, deletionTimestamp, deletionGracePeriodSeconds } };
+    this.update(name, () => marked);
+    if (seconds > 0 || (metadata.finalizers ?? []).length > 0) return;
+    this.#pods.delete(name);
+    for (const { deleted } of this.#handlers) deleted?.(marked);
   }
 
   /** ConfigMaps and Secrets. */

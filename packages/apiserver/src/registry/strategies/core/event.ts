@@ -12,6 +12,7 @@ const involved =
 const isStrict = (context: StrategyContext | undefined): boolean => context?.apiVersion === 'events.k8s.io/v1';
 
 export const eventStrategy: Strategy<CoreEvent> = {
+  defaultPropagation: 'Unsupported',
   applyDefaults(object) {
     const event = object;
     event.source ??= {};
