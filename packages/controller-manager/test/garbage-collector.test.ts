@@ -1,6 +1,8 @@
 import t from '@naru/testkit/tap';
 import {
+  apiVersionOf,
   configMaps,
+  customResourceDefinitions,
   deployments,
   isNotFound,
   namespaces,
@@ -13,7 +15,7 @@ import {
   type OwnerReference,
   type Resource,
 } from '@naru/api';
-import { settle } from '@naru/testkit';
+import { settle, type FakeApiServer } from '@naru/testkit';
 import {
   blockingDependents,
   ObjectGraph,
@@ -156,38 +158,47 @@ await t.test('an owner reference whose UID belongs to another name, kind or name
   });
 });
 
-await t.test('while a resource cannot be listed, the garbage collector deletes but does not orphan', async (t) => {
-  let isBroken = true;
-  await using running = await Running.start(
-    (context) => [new GarbageCollector(context)],
-    {},
-    (server) => {
-      serveDiscovery(server, [configMaps, secrets]);
+for (const [when, path] of [
+  ['listed at the start', '/apis/example.com/v1/widgets'],
+  ['discovered at the start', '/apis/example.com/v1'],
+  ['listed later', '/apis/example.com/v1/widgets'],
+  ['discovered later', '/apis/example.com/v1'],
+] as const)
+  await t.test(`a custom resource that cannot be ${when} delays the garbage collector once, by 30 s`, async (t) => {
+    const widgets: Resource = { ...configMaps, group: 'example.com', resource: 'widgets', kind: 'Widget' };
+    const serveBroken = (server: FakeApiServer): void => {
+      serveDiscovery(server, [configMaps, widgets]);
       const discovery = server.reactor;
       server.reactor = (request, response) =>
-        isBroken && request.path === '/api/v1/secrets'
-          ? response.writeHead(500).end().writableEnded
-          : (discovery?.(request, response) ?? false);
-    },
-  );
-  const { client, clock } = running;
-  const create = async (name: string, metadata: ObjectMeta): Promise<unknown> =>
-    await client.create(configMaps, {
-      apiVersion: 'v1',
-      kind: 'ConfigMap',
-      metadata: { name, namespace: 'default', ...metadata },
-    });
-  const left = async (): Promise<string> => {
-    await clock.advance(60_000);
-    return (await client.list(configMaps)).items.map(({ metadata }) => metadata.name).join();
-  };
-  await create('dependent', { ownerReferences: [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'gone', uid: 'gone' }] });
-  await create('orphaning', { finalizers: ['orphan'] });
-  await client.delete(configMaps, 'orphaning', { namespace: 'default' });
-  t.equal(await left(), 'orphaning');
-  isBroken = false;
-  t.equal(await left(), '');
-});
+        request.path === path ? response.writeHead(500).end().writableEnded : (discovery?.(request, response) ?? false);
+    };
+    await using running = await Running.start(
+      (context) => [new GarbageCollector(context)],
+      {},
+      (server) => (when.endsWith('later') ? serveDiscovery(server, [configMaps]) : serveBroken(server)),
+    );
+    const { client, clock } = running;
+    const create = async (resource: Resource, metadata: ObjectMeta): Promise<unknown> =>
+      await client.create(resource, { apiVersion: apiVersionOf(resource), kind: resource.kind, metadata });
+    const orphan = async (): Promise<void> => {
+      await create(configMaps, { name: 'orphaning', namespace: 'default', finalizers: ['orphan'] });
+      await client.delete(configMaps, 'orphaning', { namespace: 'default' });
+    };
+    const left = async (afterMs: number): Promise<string> => {
+      await clock.advance(afterMs);
+      return (await client.list(configMaps)).items.map(({ metadata }) => metadata.name).join();
+    };
+    serveBroken(running.server);
+    await create(customResourceDefinitions, { name: 'widgets.example.com' });
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'gone', uid: 'gone' }];
+    await create(configMaps, { name: 'dependent', namespace: 'default', ownerReferences });
+    await settle();
+    await orphan();
+    t.equal(await left(31_000), '');
+    await create(customResourceDefinitions, { name: 'others.example.com' });
+    await orphan();
+    t.equal(await left(1000), '');
+  });
 
 await t.test('the garbage collector', async (t) => {
   const widgets: Resource = { ...configMaps, group: 'example.com', resource: 'widgets', kind: 'Widget' };

@@ -55,12 +55,12 @@ for (const [request, failing] of Object.entries(failures)) {
       const { client, server } = running;
       const repair = serveWidgets(server, failing);
       await create(running, customResourceDefinitions, { name: 'widgets.example.com' });
-      await untilRetried(running, failing);
+      await running.clock.advance(2000);
       const { metadata } = await create(running, configMaps, { name: 'owner', finalizers: ['orphan'] });
       const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'owner', uid: metadata.uid }];
       await create(running, widgets, { name: 'dependent', ownerReferences });
       await client.delete(configMaps, 'owner', { namespace });
-      await untilRetried(running, failing);
+      await running.clock.advance(5000);
       t.equal((await client.list(configMaps)).items.length, 1, 'the owner waits');
       repair();
       await running.advanceUntil(async () => (await client.list(configMaps)).items.length === 0);

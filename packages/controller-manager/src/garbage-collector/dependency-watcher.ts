@@ -8,12 +8,15 @@ import {
   type Stored,
 } from '@naru/api';
 import { SharedInformer, unlessGone, type Informer } from '@naru/client';
+import { realTime } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
 
 /** Delay before rediscovery after a CRD or APIService change, to batch changes that arrive together. */
 const REDISCOVER_DELAY_MS = 1000;
 const REDISCOVER_RETRY_MS = 30_000;
+/** How long the garbage collector waits for resources that cannot be discovered or listed, as upstream does at its start. */
+export const SYNC_TIMEOUT_MS = 30_000;
 
 /** Resources that are never watched. Events are numerous and expire without garbage collection. */
 const ignored: ReadonlySet<string> = new Set(['/events', 'events.k8s.io/events']);
@@ -45,6 +48,8 @@ export class DependencyWatcher implements AsyncDisposable {
   #discoveredChanges: number | undefined;
   #discoveriesStarted = 0;
   #lastDiscoveryApplied = 0;
+  /** When the wait for an incomplete graph ends, in monotonic real time. */
+  #syncDeadlineMs = 0;
 
   constructor(context: ControllerContext, handlers: DependencyHandlers) {
     this.#context = context;
@@ -56,6 +61,7 @@ export class DependencyWatcher implements AsyncDisposable {
       .informer(apiServices, { metadataOnly: true, transform: metadataOnly })
       .addHandlers({ added: rediscover, updated: rediscover, deleted: rediscover });
     const changed = (): void => {
+      if (this.#isComplete()) this.#resetSyncDeadline();
       this.#definitionChanges++;
       rediscover();
     };
@@ -66,6 +72,7 @@ export class DependencyWatcher implements AsyncDisposable {
   /** Runs discovery and starts the informers. */
   async start(signal: AbortSignal): Promise<void> {
     this.#signal = signal;
+    this.#resetSyncDeadline();
     await this.#discover(signal);
   }
 
@@ -77,8 +84,17 @@ export class DependencyWatcher implements AsyncDisposable {
     signal.throwIfAborted();
   }
 
+  /** Whether the graph may lack objects, and became incomplete less than `SYNC_TIMEOUT_MS` ago. */
+  get isSyncing(): boolean {
+    return realTime(this.#context.clock).monotonic() < this.#syncDeadlineMs && !this.#isComplete();
+  }
+
+  #resetSyncDeadline(): void {
+    this.#syncDeadlineMs = realTime(this.#context.clock).monotonic() + SYNC_TIMEOUT_MS;
+  }
+
   /** Whether all built-in and custom resources are watched and synced. An extension API server that is down is not waited for. */
-  get isComplete(): boolean {
+  #isComplete(): boolean {
     const informers = [...this.#own.values(), ...this.#shared.values()];
     return this.#discoveredChanges === this.#definitionChanges && informers.every(({ hasSynced }) => hasSynced);
   }
@@ -116,11 +132,15 @@ export class DependencyWatcher implements AsyncDisposable {
       this.#discover(signal).catch((error: unknown) => {
         if (signal.aborted) return;
         this.#context.logger.warn({ err: error }, 'discovery failed');
-        this.#scheduleDiscovery(REDISCOVER_RETRY_MS);
+        this.#retryDiscovery();
       });
     };
     const kind = delayMs < REDISCOVER_RETRY_MS ? 'retry' : 'periodic';
     this.#scheduled = { atMs, cancel: clock.after(delayMs, rediscover, { kind }) };
+  }
+
+  #retryDiscovery(): void {
+    this.#scheduleDiscovery(this.isSyncing ? REDISCOVER_DELAY_MS : REDISCOVER_RETRY_MS);
   }
 
   async #discover(signal: AbortSignal): Promise<void> {
@@ -130,6 +150,7 @@ export class DependencyWatcher implements AsyncDisposable {
     // A slow discovery must not undo the result of a later one.
     if (sequence < this.#lastDiscoveryApplied) return;
     this.#lastDiscoveryApplied = sequence;
+    if (this.#isComplete()) this.#resetSyncDeadline();
     const wanted = new Map<string, Resource>();
     for (const resource of resources) {
       const name = `${resource.group}/${resource.resource}`;
@@ -138,10 +159,6 @@ export class DependencyWatcher implements AsyncDisposable {
         (resource.verbs as readonly string[]).includes(verb),
       );
       if (deletable && !ignored.has(name)) wanted.set(name, resource);
-    }
-    if (failures.length > 0) {
-      this.#context.logger.warn({ failures }, 'failed to discover some API groups');
-      this.#scheduleDiscovery(REDISCOVER_RETRY_MS);
     }
     // Retire the informers of removed and changed resources. Those of a group whose discovery failed may only appear to be missing.
     const retired = [...this.#own].filter(([name, { resource }]) => {
@@ -176,6 +193,10 @@ export class DependencyWatcher implements AsyncDisposable {
     const customGroups = this.#definitions.list().map(({ metadata: { name } }) => name.slice(name.indexOf('.') + 1));
     if (![...builtInResources.map(({ group }) => group), ...customGroups].some((group) => failedGroups.has(group)))
       this.#discoveredChanges = Math.max(this.#discoveredChanges ?? 0, changes);
+    if (failures.length > 0) {
+      this.#context.logger.warn({ failures }, 'failed to discover some API groups');
+      this.#retryDiscovery();
+    }
     await Promise.all(retired.map(async ([name, informer]) => await this.#retire(informer, this.#own.get(name))));
   }
 

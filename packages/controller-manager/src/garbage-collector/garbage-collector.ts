@@ -3,7 +3,7 @@ import { Controller, isUnserved, type EventRecorder, type ReconcileResult } from
 import { realTime } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { AbsentOwners } from './absent-owners.ts';
-import { DependencyWatcher, hasBuiltInName } from './dependency-watcher.ts';
+import { DependencyWatcher, hasBuiltInName, SYNC_TIMEOUT_MS } from './dependency-watcher.ts';
 import { formatIdentity, identityOf, type Identity } from './plan/identity.ts';
 import {
   blockingDependents,
@@ -20,8 +20,6 @@ import { planDependent, type OwnerState } from './plan.ts';
 
 /** Delay between start attempts while discovery fails. */
 const START_RETRY_MS = 2000;
-/** How long deletion waits for resources that cannot be listed, as upstream. */
-const INITIAL_SYNC_MS = 30_000;
 /** Delay between attempts to orphan while the graph is incomplete. */
 const ORPHAN_RETRY_MS = 500;
 
@@ -92,7 +90,7 @@ export class GarbageCollector implements ControlLoop {
         await this.#watcher.start(signal);
         const synced = this.#watcher.synced(signal);
         const late = Promise.withResolvers<void>();
-        const cancel = realTime(clock).after(INITIAL_SYNC_MS, () => late.resolve());
+        const cancel = realTime(clock).after(SYNC_TIMEOUT_MS, () => late.resolve());
         await Promise.race([synced, late.promise]).finally(cancel);
         this.#attemptToDelete.start(signal);
         this.#attemptToOrphan.start(signal);
@@ -230,7 +228,7 @@ export class GarbageCollector implements ControlLoop {
     const node = this.#graph.get(uid);
     if (node === undefined || !isOrphaning(node)) return {};
     // A dependent that the graph lacks would keep its owner reference, and be deleted later.
-    if (!this.#watcher.isComplete) return { requeueAfterMs: ORPHAN_RETRY_MS, requeueKind: 'retry' };
+    if (this.#watcher.isSyncing) return { requeueAfterMs: ORPHAN_RETRY_MS, requeueKind: 'retry' };
     const results = await Promise.allSettled(
       [...node.dependents].map(async (dependent) => await this.#release(dependent, uid, signal)),
     );
