@@ -44,10 +44,8 @@ export type StatefulSetAction =
 /** Actions that run concurrently. If one fails, the later batches do not run. */
 export type Batch = readonly StatefulSetAction[];
 
-/** Plans the replicas first, then the scale-down, and last the rolling update. */
 export function planActions(observed: ObservedStatefulSet): Batch[] {
   const { statefulSet, pods } = observed;
-  const ordered = statefulSet.spec?.podManagementPolicy !== 'Parallel';
   const members = pods
     .map((pod) => [ordinalOf(statefulSet, pod) ?? -1, pod] as const)
     .filter(([ordinal]) => ordinal >= 0)
@@ -55,33 +53,46 @@ export function planActions(observed: ObservedStatefulSet): Batch[] {
   // Both are in descending order.
   const replicas = new Map(members.filter(([ordinal]) => hasOrdinal(statefulSet, ordinal)));
   const condemned = members.filter(([ordinal]) => !hasOrdinal(statefulSet, ordinal)).map(([, pod]) => pod);
-  const inBatches = (steps: readonly Batch[]): Batch[] =>
-    ordered ? steps.flat().map((action) => [action]) : slowStart(steps);
+  const { steps, isComplete } = planReplicas(observed, replicas);
+  // The owners come before the deletions, because a PVC may have to be garbage collected with its pod.
+  const owners = condemned.map((pod): Batch => (ownersMatch(observed, pod) ? [] : [{ type: 'ownClaims', pod }]));
+  const update = isComplete ? planUpdate(observed, replicas) : [];
+  // The scale-down comes first, since it may free the quota for a missing pod. Upstream has this order after 1.37.
+  if (isParallel(statefulSet)) return [...[owners, condemned.map(planDeletion), steps].flatMap(slowStart), ...update];
+  const next = condemned.length === 0 ? update : [...owners, planOrderedScaleDown(observed, condemned)];
+  return [...steps, ...(isComplete ? next : [])].filter((batch) => batch.length > 0);
+}
 
+function isParallel({ spec }: Stored<StatefulSet>): boolean {
+  return spec?.podManagementPolicy === 'Parallel';
+}
+
+/** The actions for each ordinal, up to the first that blocks the others. */
+function planReplicas(
+  observed: ObservedStatefulSet,
+  replicas: ReadonlyMap<number, Stored<Pod>>,
+): { readonly steps: readonly Batch[]; readonly isComplete: boolean } {
+  const { statefulSet } = observed;
   const steps: Batch[] = [];
   let count = 0;
   for (let ordinal = startOf(statefulSet); hasOrdinal(statefulSet, ordinal); ordinal++) {
     const pod = replicas.get(ordinal);
     // With OrderedReady, an unavailable pod blocks all progress, even if it has an outdated template.
-    const blocks = ordered && (pod?.status?.phase !== 'Running' || !isAvailable(observed, pod));
+    const blocks = !isParallel(statefulSet) && (pod?.status?.phase !== 'Running' || !isAvailable(observed, pod));
     const actions = pod === undefined ? planCreation(observed, ordinal) : planReplica(observed, pod, { blocks });
     steps.push(actions);
     count += actions.length;
-    if (blocks || (pod === undefined && count >= CREATIONS_MAX)) return inBatches(steps);
+    if (blocks || (pod === undefined && count >= CREATIONS_MAX)) return { steps, isComplete: false };
   }
-  const batches = [
-    ...inBatches(steps),
-    // The owners come first, because a PVC may have to be garbage collected with its pod.
-    ...inBatches(condemned.map((pod) => (ownersMatch(observed, pod) ? [] : [{ type: 'ownClaims', pod }]))),
-  ];
+  return { steps, isComplete: true };
+}
+
+/** Deletes the highest condemned pod, unless both it and a lower one are unavailable. */
+function planOrderedScaleDown(observed: ObservedStatefulSet, condemned: readonly Stored<Pod>[]): Batch {
   const [highest] = condemned;
-  if (!ordered || highest === undefined)
-    return [...batches, ...inBatches(condemned.map(planDeletion)), ...planUpdate(observed, replicas)];
-  // An unavailable pod is not scaled down while a lower one is unavailable too.
-  const firstUnavailable = condemned.findLast((pod) => !isAvailable(observed, pod));
-  const waits =
-    highest !== firstUnavailable && (highest.status?.phase !== 'Running' || !isAvailable(observed, highest));
-  return waits ? batches : [...batches, ...inBatches([planDeletion(highest)])];
+  if (highest === undefined) return [];
+  const isHealthy = highest.status?.phase === 'Running' && isAvailable(observed, highest);
+  return isHealthy || highest === condemned.findLast((pod) => !isAvailable(observed, pod)) ? planDeletion(highest) : [];
 }
 
 /** Merges the actions of 1, 2, 4… pods. Pods without an action count too, which decides the ordinals that a failure holds up. */
@@ -179,7 +190,6 @@ function revisionFor(
   const { type, rollingUpdate } = statefulSet.spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return updateRevision;
   // Upstream uses currentReplicas with Parallel too. It then deletes the new pod as unavailable and outdated, in an endless loop.
-  const isParallel = statefulSet.spec?.podManagementPolicy === 'Parallel';
-  const old = rollingUpdate?.partition ?? (isParallel ? 0 : (statefulSet.status?.currentReplicas ?? 0));
+  const old = rollingUpdate?.partition ?? (isParallel(statefulSet) ? 0 : (statefulSet.status?.currentReplicas ?? 0));
   return ordinal < startOf(statefulSet) + old ? currentRevision : updateRevision;
 }
