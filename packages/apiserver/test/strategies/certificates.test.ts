@@ -1,8 +1,10 @@
 import { builtInResources, type UnstructuredObject } from '@naru/api';
 import { nameProblems, nameRuleOf } from '@naru/api/rules';
-import { signingRequestFor } from '@naru/testkit';
+import { encodePem, pemBlocks } from '@naru/component';
+import { selfSignedCertificate, signingRequestFor } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { csrStrategy } from '../../src/registry/strategies/certificates/certificate-signing-request.ts';
+import { validateSigning } from '../../src/registry/strategies/certificates/request-status.ts';
 import { checkDefaults, checkErrors, context, objectOf, spec, strategyOf } from './strategy-fixture.ts';
 
 const request = await signingRequestFor([{ CN: ['alice'] }]);
@@ -28,6 +30,30 @@ await t.test('the usages of a CSR must be unique', (t) => {
     ],
   ]);
   t.end();
+});
+
+await t.test('the certificate of a CSR must parse', async (t) => {
+  const { cert } = await selfSignedCertificate('alice');
+  const der = pemBlocks(cert)[0]?.bytes ?? Buffer.alloc(0);
+  const block = (...parts: Buffer[]): string => encodePem({ type: 'CERTIFICATE', bytes: Buffer.concat(parts) });
+  for (const [pem, problem] of [
+    [cert, undefined],
+    [`before\n${cert}\nbetween\n${block(der, der)}after`, undefined],
+    [cert.slice(0, 100), 'must contain at least one CERTIFICATE PEM block'],
+    [block(der.subarray(0, -1)), 'x509: malformed certificate'],
+    [block(der) + block(der, Buffer.of(0)), 'x509: malformed certificate'],
+    [block(Buffer.from(cert)), 'x509: malformed certificate'],
+    [block(), 'found CERTIFICATE PEM block containing 0 certificates'],
+    [cert.replace('\n', '\nName: value\n\n'), 'no PEM block headers are permitted'],
+    [cert.replaceAll('CERTIFICATE', 'KEY'), 'only CERTIFICATE PEM blocks are allowed, found "KEY"'],
+  ] as const) {
+    const old = objectOf('CertificateSigningRequest', {});
+    const errors = validateSigning({ ...old, status: { certificate: btoa(pem) } }, old);
+    t.strictSame(
+      errors.map(({ detail }) => detail),
+      problem === undefined ? [] : [problem],
+    );
+  }
 });
 
 await t.test('the name of a CSR may be any path segment', (t) => {

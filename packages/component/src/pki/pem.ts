@@ -41,6 +41,23 @@ export function certificateIn(bytes: Buffer): X509Certificate | undefined {
   }
 }
 
+/** Undefined if the bytes are not a series of certificates in DER. */
+export function certificatesIn(bytes: Buffer): X509Certificate[] | undefined {
+  const certificates: X509Certificate[] = [];
+  try {
+    for (let rest = bytes; rest.length > 0;) {
+      const certificate = new X509Certificate(rest);
+      const { raw } = certificate;
+      if (!raw.equals(rest.subarray(0, raw.length))) return undefined;
+      certificates.push(certificate);
+      rest = rest.subarray(raw.length);
+    }
+  } catch {
+    return undefined;
+  }
+  return certificates;
+}
+
 const EXTENSIONS_TAG = 0xa3;
 const BOOLEAN_TAG = 1;
 

@@ -9,6 +9,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { oneOf, required } from '@naru/api/rules';
+import { certificatesIn, pemBlocks } from '@naru/component';
 import { conditionStatuses } from '../conditions.ts';
 import { statusOf } from '../spec-of.ts';
 
@@ -87,8 +88,12 @@ export function validateSigning(object: UnstructuredObject, old: UnstructuredObj
 }
 
 function certificateProblem(pem: string): string | undefined {
-  const types = [...pem.matchAll(/^-----BEGIN ([^-\n]*)-----/gmu)].map(([, type]) => type);
-  if (types.length === 0) return 'must contain at least one CERTIFICATE PEM block';
-  const other = types.find((type) => type !== 'CERTIFICATE');
-  return other === undefined ? undefined : `only CERTIFICATE PEM blocks are allowed, found ${JSON.stringify(other)}`;
+  const blocks = pemBlocks(pem);
+  for (const { type, hasHeaders, bytes } of blocks) {
+    if (type !== 'CERTIFICATE') return `only CERTIFICATE PEM blocks are allowed, found ${JSON.stringify(type)}`;
+    if (hasHeaders) return 'no PEM block headers are permitted';
+    if (bytes.length === 0) return 'found CERTIFICATE PEM block containing 0 certificates';
+    if (certificatesIn(bytes) === undefined) return 'x509: malformed certificate';
+  }
+  return blocks.length === 0 ? 'must contain at least one CERTIFICATE PEM block' : undefined;
 }
