@@ -12,6 +12,8 @@ export const LOCAL_PROVISIONER = 'naru.dev/local';
 export const localVolumeDirectories = { inRootDir: 'local-volumes', onDisk: 'naru-volumes' } as const;
 
 export const volumeAnnotations = {
+  /** Deprecated. It takes precedence over a PersistentVolume's `spec.mountOptions`. */
+  mountOptions: 'volume.beta.kubernetes.io/mount-options',
   /** On a claim: its binding was completed at some point. */
   bindCompleted: 'pv.kubernetes.io/bind-completed',
   /** The controller, not the user, made the binding, and so may undo it. */

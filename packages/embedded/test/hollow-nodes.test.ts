@@ -65,7 +65,8 @@ await t.test('a node starts without reading or patching its status, and has no w
 await t.test('pods on several nodes wait for one ConfigMap, with one watch', async (t) => {
   const before = await watchesOf('configmaps');
   const volumes = [{ name: 'settings', configMap: { name: 'late' } }];
-  for (const i of [1, 2, 3]) await create(`reader-${i}`, { nodeName: `node-${i}`, volumes });
+  const containers = [{ name: 'main', image: 'app', volumeMounts: [{ name: 'settings', mountPath: '/settings' }] }];
+  for (const i of [1, 2, 3]) await create(`reader-${i}`, { nodeName: `node-${i}`, volumes, containers });
   t.equal(await phaseOf('reader-1'), 'Pending');
   t.equal(await watchesOf('configmaps'), before + 1);
   await client.create(configMaps, { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'late', namespace } });

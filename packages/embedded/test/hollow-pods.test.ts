@@ -23,6 +23,11 @@ await using client = new RestClient(cluster.api);
 const namespace = 'default';
 const main = { name: 'main', image: 'app:1' };
 
+const mounting = (source: Omit<Volume, 'name'>): PodSpec => ({
+  volumes: [{ name: 'v', ...source }],
+  containers: [{ ...main, volumeMounts: [{ name: 'v', mountPath: '/v' }] }],
+});
+
 async function create(name: string, spec: Partial<PodSpec> = {}, annotations: Record<string, string> = {}) {
   const metadata = { name, namespace, annotations };
   await client.create(pods, { apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers: [main], ...spec } });
@@ -73,7 +78,7 @@ await t.test(
   async (t) => {
     type Case = readonly [spec: Partial<PodSpec>, reason: string, message: string, event: string];
     const volume = (source: Omit<Volume, 'name'>, problem: string): Case => [
-      { volumes: [{ name: 'v', ...source }] },
+      mounting(source),
       'ContainerCreating',
       '',
       `FailedMount: MountVolume.SetUp failed for volume "v" : ${problem}`,
@@ -130,10 +135,19 @@ await t.test(
   },
 );
 
+await t.test('a pod does not wait for volumes that no container mounts', async (t) => {
+  const volumes = [
+    { name: 'secret', secret: { secretName: 'never' } },
+    { name: 'claim', persistentVolumeClaim: { claimName: 'never' } },
+  ];
+  await create('unused', { nodeName: 'node-1', volumes });
+  t.equal((await settled('unused')).status?.phase, 'Running');
+});
+
 await t.test('a pod that bypasses the scheduler waits for its claim to be bound', async (t) => {
   await create('claims', {
     nodeName: 'node-1',
-    volumes: [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }],
+    ...mounting({ persistentVolumeClaim: { claimName: 'data' } }),
   });
   t.equal(containerOf(await settled('claims'))?.state?.waiting?.reason, 'ContainerCreating');
   t.match(await eventsOf('claims'), [/^FailedMount: .*error processing PVC default\/data: failed to fetch PVC/u]);
@@ -158,7 +172,7 @@ await t.test('a pod that bypasses the scheduler waits for its claim to be bound'
 
 await t.test('a pod starts once its generic ephemeral volume is provisioned', async (t) => {
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
-  await create('scratch', { volumes: [{ name: 'v', ephemeral: { volumeClaimTemplate: { spec } } }] });
+  await create('scratch', mounting({ ephemeral: { volumeClaimTemplate: { spec } } }));
   t.ok(isReady(await settled('scratch')));
   t.same(await eventsOf('scratch'), []);
 });
@@ -210,7 +224,7 @@ await t.test('readiness follows readiness gates and the annotation', async (t) =
 
 await t.test('activeDeadlineSeconds fails a pod, even one that never started', async (t) => {
   await create('runs', { activeDeadlineSeconds: 20 });
-  await create('waits', { activeDeadlineSeconds: 20, volumes: [{ name: 'v', secret: { secretName: 'never' } }] });
+  await create('waits', { activeDeadlineSeconds: 20, ...mounting({ secret: { secretName: 'never' } }) });
   await cluster.advance('18s');
   t.ok(isReady(await settled('runs')));
   await cluster.advance('2s');
@@ -236,7 +250,7 @@ await t.test('annotations end the containers of a running pod, and invalid ones 
 
 await t.test('a deleted pod reaches a terminal phase before it is removed', slow, async (t) => {
   await create('server');
-  await create('stuck', { volumes: [{ name: 'v', secret: { secretName: 'never' } }] });
+  await create('stuck', mounting({ secret: { secretName: 'never' } }));
   await cluster.settle();
   for (const [name, phase] of Object.entries({ server: 'Succeeded', stuck: 'Failed' }))
     t.equal((await deleteAndWatch(name))?.status?.phase, phase);
@@ -278,8 +292,8 @@ await t.test('a restarted kubelet adopts pods in every state without a write', s
   await create('init-looping', { initContainers }, { 'exit.hollow.naru.dev/init': '1' });
   await create('failed', { initContainers, restartPolicy: 'Never' }, { 'exit.hollow.naru.dev/main': crash });
   await create('unready', {}, { 'hollow.naru.dev/ready': 'false' });
-  await create('unmounted', { volumes: [{ name: 'v', secret: { secretName: 'never' } }] });
-  await create('unmounted-host', { hostNetwork: true, volumes: [{ name: 'v', secret: { secretName: 'never' } }] });
+  await create('unmounted', mounting({ secret: { secretName: 'never' } }));
+  await create('unmounted-host', { hostNetwork: true, ...mounting({ secret: { secretName: 'never' } }) });
   await create('unconfigured', { containers: [{ ...main, envFrom: [{ secretRef: { name: 'never' } }] }] });
   await create('held');
   await client.patch(pods, 'held', 'merge', { metadata: { finalizers: ['example.com/hold'] } }, { namespace });

@@ -5,7 +5,8 @@ import t from '@naru/testkit/tap';
 import type { KubeObject, PersistentVolume, PersistentVolumeClaim, Pod } from '@naru/api';
 import { unprivileged } from '@naru/testkit';
 import { devicesOf } from '../src/pod/container-mounts.ts';
-import { TestNode } from './support/test-node.ts';
+import { mountOptionsOf } from '../src/volume/claimed-volumes.ts';
+import { mounting, TestNode } from './support/test-node.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'kubelet-claims-'));
 t.teardown(() => rmSync(dir, { recursive: true, force: true }));
@@ -92,6 +93,12 @@ await t.test('a claim resolves to its volume, or the pod waits with an event', a
       mount,
       /^MountVolume\.NodeAffinity check failed for volume "v" : no matching NodeSelectorTerms$/u,
     ],
+    [
+      'a hostPath volume has mount options',
+      [claim(), volume({ hostPath: { path }, mountOptions: ['ro'] })],
+      mount,
+      /^MountVolume\.MountOptionSupport check failed for volume "v" : mount options are not supported for this volume type$/u,
+    ],
     ['no plugin supports the volume', [claim(), volume({ fc: { wwids: ['a'] } })], mount, /no volume plugin matched/u],
     [
       'a Filesystem volume is used as a device',
@@ -164,7 +171,7 @@ await t.test('a pod starts once the user has corrected its volume', async (t) =>
   node.putObject(claim());
   node.putObject(volume({ local: { path: dir }, ...hostname('n2') }));
   await node.start();
-  node.create('p', { volumes });
+  node.create('p', mounting(volumes));
   await node.clock.advance(10_000);
   t.equal(node.status('p').phase, 'Pending');
   t.equal(node.events.length, 5, 'retries back off: at 0, 0.5, 1.5, 3.5 and 7.5 s');
@@ -173,15 +180,63 @@ await t.test('a pod starts once the user has corrected its volume', async (t) =>
   t.equal(node.status('p').phase, 'Running');
 });
 
+await t.test('a volume is ignored until a container uses it', async (t) => {
+  await using node = new TestNode();
+  for (const object of [claim(), volume({ local: { path: dir } })]) node.putObject(object);
+  await node.start();
+  const unusable = [
+    { name: 'secret', secret: { secretName: 'absent' } },
+    { name: 'claim', persistentVolumeClaim: { claimName: 'absent' } },
+    { name: 'unsupported', fc: { wwids: ['a'] } },
+  ];
+  const late = { name: 'late', persistentVolumeClaim: { claimName: 'data' } };
+  const pod = node.create('p', { ...mounting(volumes), volumes: [...volumes, late, ...unusable] });
+  await node.clock.advance(100);
+  t.strictSame([node.status('p').phase, node.volumes.pathOf(pod, 'late')], ['Running', undefined]);
+  const ephemeralContainers = mounting([late]).containers.map((each) => ({ ...each, name: 'debugger' }));
+  node.update('p', (old) => ({ ...old, spec: { containers: [], ...old.spec, ephemeralContainers } }));
+  await node.clock.advance(100);
+  t.equal(node.volumes.pathOf(pod, 'late'), dir);
+  t.ok(node.status('p').ephemeralContainerStatuses?.[0]?.state?.running);
+  t.notOk(node.events.includes('FailedMount'));
+});
+
+await t.test('a reference to an env file does not count as a use of its volume', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  const env = [{ name: 'A', valueFrom: { fileKeyRef: { volumeName: 'v', path: 'env', key: 'A', optional: true } } }];
+  const containers = [{ name: 'main', image: 'host', command: ['x'], env }];
+  node.create('p', { volumes: [{ name: 'v', emptyDir: {} }], containers });
+  await node.clock.advance(100);
+  t.match(node.status('p').containerStatuses?.[0]?.state?.waiting, {
+    reason: 'CreateContainerConfigError',
+    message: /cannot find the volume "v" referenced by FileKeyRef$/u,
+  });
+});
+
+await t.test('the annotation for mount options takes precedence over the field', async (t) => {
+  const annotated = (value: string, spec: PersistentVolume['spec']): PersistentVolume => ({
+    ...volume(spec),
+    metadata: { name: 'v', annotations: { 'volume.beta.kubernetes.io/mount-options': value } },
+  });
+  const spec = { mountOptions: ['soft', 'hard'] };
+  t.strictSame(mountOptionsOf(volume(spec)), ['hard', 'soft']);
+  t.strictSame(mountOptionsOf(annotated('ro,,nfsvers=4.1,ro', spec)), ['nfsvers=4.1', 'ro']);
+  t.strictSame(mountOptionsOf(annotated('', spec)), []);
+  const { messages } = await startOn([claim(), annotated('ro', { local: { path: dir } })]);
+  t.match(messages[0], /^mountOptions of volume "v" are ignored/u);
+});
+
 await t.test('each volume that cannot be set up has its own event', async (t) => {
   await using node = new TestNode();
   await node.start();
-  node.create('p', {
-    volumes: [
+  node.create(
+    'p',
+    mounting([
       { name: 'a', configMap: { name: 'missing' } },
       { name: 'b', emptyDir: { medium: 'Tape' } },
-    ],
-  });
+    ]),
+  );
   await node.clock.advance(100);
   t.strictSame(node.messages.slice(0, 2), [
     'MountVolume.SetUp failed for volume "a" : configmap "missing" not found',
@@ -193,7 +248,7 @@ await t.test('a read-only directory in an emptyDir does not block the deletion o
   using _user = unprivileged();
   await using node = new TestNode();
   await node.start();
-  const directory = node.volumes.emptyDirPath(node.create('p', { volumes: [{ name: 'v', emptyDir: {} }] }), 'v');
+  const directory = node.volumes.emptyDirPath(node.create('p', mounting([{ name: 'v', emptyDir: {} }])), 'v');
   await node.clock.advance(100);
   mkdirSync(join(directory, 'module'));
   writeFileSync(join(directory, 'module', 'file'), '');

@@ -24,7 +24,7 @@ import { VolumeStats } from '../src/volume/csi/volume-stats.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { PluginWatcher } from '../src/plugins/plugin-watcher.ts';
 import { DRIVER, refusal, TestDriver, type Request } from './support/test-driver.ts';
-import { TestNode } from './support/test-node.ts';
+import { mounting, TestNode } from './support/test-node.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'csi-'));
 t.teardown(() => rmSync(dir, { recursive: true, force: true }));
@@ -368,7 +368,7 @@ await t.test('a read-only mount is not expanded', async (t) => {
   node.putObject(attached({ attached: true }));
   grow(node, '2Gi');
   await node.start();
-  node.create('p', { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data', readOnly: true } }] });
+  node.create('p', mounting([{ name: 'data', persistentVolumeClaim: { claimName: 'data', readOnly: true } }]));
   await node.clock.advance(REFRESHES_MS);
   t.same([node.status('p').phase, count(driver, 'expand')], ['Running', 0]);
   t.ok(node.events.includes('FileSystemResizeFailed'));
@@ -444,7 +444,11 @@ await t.test('a block volume is mapped again after a suspension, and leaves no d
   driver.publish = (path) => writeFileSync((device = path), '');
   driver.failures['publish'] = 'no device';
   await node.start();
-  const pod = node.create('p', { volumes: podSpec.volumes ?? [] });
+  const volumeDevices = [{ name: 'data', devicePath: '/dev/data' }];
+  const pod = node.create('p', {
+    ...podSpec,
+    containers: [{ name: 'main', image: 'host', command: ['x'], volumeDevices }],
+  });
   await node.until(() => node.events.length > 0);
   t.match([node.events[0], node.messages[0]], ['FailedMapVolume', /^MapVolume\.MapPodDevice failed/u]);
   delete driver.failures['publish'];
@@ -506,7 +510,7 @@ await t.test('an ephemeral volume is published only if the driver supports the m
   await using node = await nodeWith(driver);
   const volumes = [{ name: 'own', csi: { driver: DRIVER, volumeAttributes: { size: '1' } } }];
   await node.start();
-  const { metadata } = node.create('p', { volumes });
+  const { metadata } = node.create('p', mounting(volumes));
   await node.until(() => node.events.includes('FailedMount'));
   t.strictSame(driver.names, [], 'the driver has not declared the Ephemeral mode');
   node.putObject(described({ volumeLifecycleModes: ['Ephemeral'], podInfoOnMount: true }));
@@ -531,7 +535,7 @@ await t.test('service account tokens are passed in the volume context, or as sec
   for (const [i, serviceAccountTokenInSecrets] of [false, true].entries()) {
     const tokenRequests = [{ audience: 'vault' }];
     node.putObject(described({ volumeLifecycleModes: ['Ephemeral'], tokenRequests, serviceAccountTokenInSecrets }));
-    node.create(`p${i}`, { volumes: [{ name: 'own', csi: { driver: DRIVER } }] });
+    node.create(`p${i}`, mounting([{ name: 'own', csi: { driver: DRIVER } }]));
     await node.until(() => node.status(`p${i}`).phase === 'Running');
     const { volumeContext, secrets } = driver.calls[i]?.[1] ?? {};
     const hasToken = [volumeContext, secrets].map((each) => JSON.stringify(each ?? {}).includes('issued-token'));

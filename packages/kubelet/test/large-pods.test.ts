@@ -5,7 +5,7 @@ import t from '@naru/testkit/tap';
 import type { KubeObject } from '@naru/api';
 import { removeTree } from '@naru/node';
 import { writeAtomically } from '../src/volume/atomic-writer.ts';
-import { TestNode } from './support/test-node.ts';
+import { mounting, TestNode } from './support/test-node.ts';
 
 const times = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
 
@@ -36,7 +36,7 @@ await testGrowth('a projected source reads only its own keys', (node, size, watc
   const data = watch(Object.fromEntries(times(size, (i) => [`k${i}`, 'v'])));
   node.putObject({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'cm' }, data } as KubeObject);
   const sources = times(size, (i) => ({ configMap: { name: 'cm', items: [{ key: `k${i}`, path: `p${i}` }] } }));
-  node.create('p', { volumes: [{ name: 'v', projected: { sources } }] });
+  node.create('p', mounting([{ name: 'v', projected: { sources } }]));
 });
 
 await testGrowth("a pod's containers are not searched once for each container", (node, size, watch) => {
@@ -52,7 +52,7 @@ await t.test('a pod with more claims than one pass handles starts and ends', asy
     for (const each of [claim, volume]) node.putObject(each as unknown as KubeObject);
     return { name: `v${i}`, persistentVolumeClaim: { claimName: `c${i}` } };
   });
-  const pod = node.create('p', { volumes });
+  const pod = node.create('p', mounting(volumes));
   await node.until(() => node.status('p').phase === 'Running');
   t.equal((await node.volumes.claimUsage(pod)).length, volumes.length);
   node.delete('p', 1);

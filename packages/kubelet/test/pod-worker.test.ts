@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import type { ConfigMap, RuntimeClass } from '@naru/api';
 import t from '@naru/testkit/tap';
-import { ownUsers, TestNode } from './support/test-node.ts';
+import { ownUsers, mounting, TestNode } from './support/test-node.ts';
 
 await t.test('a container that exits during a runtime query is restarted only once', async (t) => {
   await using node = new TestNode();
@@ -328,13 +328,13 @@ await t.test('containers are still restarted and killed after the source of a mo
   const file = join(node.dir, 'file');
   writeFileSync(file, '');
   await node.start();
-  node.create('cm-gone', {
-    volumes: [
+  node.create(
+    'cm-gone',
+    mounting([
       { name: 'a', configMap: { name: 'cm' } },
       { name: 'b', hostPath: { path: file, type: 'File' } },
-    ],
-    containers: [{ name: 'main', image: 'host', command: ['x'], volumeMounts: [{ name: 'a', mountPath: '/a' }] }],
-  });
+    ]),
+  );
   await node.clock.advance(1000);
   node.removeObject('cm');
   rmSync(file);

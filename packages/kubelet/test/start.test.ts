@@ -51,7 +51,10 @@ await t.test('a hollow node uses no file of its host, and leaves no timer for th
   const options = { ...hollowNodeOptions('n3'), rootDir: join(dir, 'root'), podCIDR: '10.3.0.0/24' };
   const main = { name: 'main', image: 'web' };
   const specs = {
-    volume: { containers: [main], volumes: [{ name: 'v', secret: { secretName: 'absent' } }] },
+    volume: {
+      containers: [{ ...main, volumeMounts: [{ name: 'v', mountPath: '/v' }] }],
+      volumes: [{ name: 'v', secret: { secretName: 'absent' } }],
+    },
     image: { containers: [{ ...main, image: 'registry.invalid/web' }] },
   };
   {

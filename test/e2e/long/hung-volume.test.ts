@@ -50,7 +50,10 @@ function pod(
   sources: readonly object[],
   { subPath = '', ...container }: Readonly<Record<string, unknown>> = {},
 ): object {
-  const volumeMounts = [{ name: 'v0', mountPath: '/data', subPath }];
+  const volumeMounts = sources.map((_, i) => ({
+    name: `v${i}`,
+    ...(i === 0 ? { mountPath: '/data', subPath } : { mountPath: `/v${i}` }),
+  }));
   return object('Pod', name, {
     terminationGracePeriodSeconds: 1,
     volumes: sources.map((source, i) => ({ name: `v${i}`, ...source })),

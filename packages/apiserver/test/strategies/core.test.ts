@@ -230,6 +230,27 @@ await t.test("invalid core objects are rejected with upstream's errors", (t) => 
       { spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, local: { path: '/x' } } },
       ['spec.nodeAffinity: Required value: Local volume requires node affinity'],
     ],
+    ...(
+      [
+        [{ nfs: { server: 'nas', path: '/x' } }, true],
+        [{ hostPath: { path: '/x' } }, false],
+        [{ csi: { driver: 'a.io', volumeHandle: 'x' } }, false],
+      ] as const
+    ).map(
+      ([source, isAllowed]) =>
+        [
+          'PersistentVolume',
+          {
+            metadata: { name: 'a', annotations: { 'volume.beta.kubernetes.io/mount-options': 'ro' } },
+            spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, ...source },
+          },
+          isAllowed
+            ? []
+            : [
+                'metadata.annotations.volume.beta.kubernetes.io/mount-options: Forbidden: may not specify mount options for this volume type',
+              ],
+        ] as const,
+    ),
   ]);
   t.end();
 });

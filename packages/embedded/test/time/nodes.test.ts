@@ -113,7 +113,12 @@ await t.test(
     const { cluster, client, create, recordStops } = await startTimed(t, { nodes: 2 });
     const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
     const projected = { sources: [{ serviceAccountToken: { path: 'token', expirationSeconds: 600 } }] };
-    const probed = { name: 'main', image: 'app', livenessProbe: { tcpSocket: { port: 80 } } };
+    const probed = {
+      name: 'main',
+      image: 'app',
+      livenessProbe: { tcpSocket: { port: 80 } },
+      volumeMounts: [{ name: 'token', mountPath: '/token' }],
+    };
     const unset = { name: 'main', image: 'app', envFrom: [{ secretRef: { name: 'missing' } }] };
     const web = podOf({ containers: [probed], volumes: [{ name: 'token', projected }] });
     await create('Deployment', 'web', workloadOf({ replicas: 10 }, web));
@@ -132,7 +137,14 @@ await t.test(
     await create(
       'Pod',
       'no-volume',
-      podOf({ volumes: [{ name: 'v', secret: { secretName: 'missing' } }] }, {}, 'other'),
+      podOf(
+        {
+          containers: [{ name: 'main', image: 'app', volumeMounts: [{ name: 'v', mountPath: '/v' }] }],
+          volumes: [{ name: 'v', secret: { secretName: 'missing' } }],
+        },
+        {},
+        'other',
+      ),
     );
     await create('Pod', 'no-variables', podOf({ containers: [unset] }, {}, 'other'));
     await create('Namespace', 'stuck');

@@ -1,8 +1,27 @@
-import { fnv32a, type Container, type ContainerStatus, type Pod, type PodSpec, type PodStatus } from '@naru/api';
+import {
+  allContainers,
+  fnv32a,
+  type Container,
+  type ContainerStatus,
+  type Pod,
+  type PodSpec,
+  type PodStatus,
+  type Volume,
+} from '@naru/api';
 import { findNamed } from './name-index.ts';
 
 export function specOf(pod: Pod): PodSpec {
   return pod.spec ?? { containers: [] };
+}
+
+/** The volumes that a container mounts or uses as a device; the kubelet ignores the others. An ephemeral container can add some. */
+export function usedVolumesOf({ spec }: Pod): readonly Volume[] {
+  const uses = allContainers(spec).flatMap(({ volumeMounts = [], volumeDevices = [] }) => [
+    ...volumeMounts,
+    ...volumeDevices,
+  ]);
+  const names = new Set(uses.map(({ name }) => name));
+  return spec?.volumes?.filter(({ name }) => names.has(name)) ?? [];
 }
 
 export function allContainerStatuses(status: PodStatus | undefined): readonly ContainerStatus[] {

@@ -19,7 +19,7 @@ export async function readEnvironmentFiles(
     for (const reference of env.flatMap(({ valueFrom }) => valueFrom?.fileKeyRef ?? [])) {
       const { volumeName, path, key, optional } = reference;
       const volume = volumes.get(volumeName);
-      if (volume === undefined) throw new Error(`volume ${volumeName} not found`);
+      if (volume === undefined) throw new Error(`cannot find the volume "${volumeName}" referenced by FileKeyRef`);
       const target = { volume, paths: [join(volume, path)] };
       const text = await access.call(target, 'readFileWithin', volume, path, ENV_FILE_BYTES_MAX);
       if (text === undefined && optional !== true) throw new Error('file does not exist');

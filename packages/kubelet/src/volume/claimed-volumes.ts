@@ -4,6 +4,7 @@ import {
   ephemeralClaimOwnerError,
   persistentVolumeClaims,
   persistentVolumes,
+  volumeAnnotations,
   wellKnownFinalizers,
   type ClaimReference,
   type PersistentVolume,
@@ -17,6 +18,12 @@ import { messageOf } from '@naru/component';
 export interface ClaimedVolume {
   readonly claim: PersistentVolumeClaim;
   readonly volume: Stored<PersistentVolume>;
+}
+
+/** The mount options of a volume that is not a CSI volume. As upstream, they are sorted, which decides between conflicting ones. */
+export function mountOptionsOf({ metadata, spec }: PersistentVolume): readonly string[] {
+  const options = metadata.annotations?.[volumeAnnotations.mountOptions]?.split(',') ?? spec?.mountOptions;
+  return [...new Set(options)].filter((each) => each !== '').toSorted();
 }
 
 /** Fetches a pod's claim and its bound PersistentVolume, uncached as upstream. @throws Error if they are missing or unusable */

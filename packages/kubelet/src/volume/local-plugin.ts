@@ -1,5 +1,6 @@
 import { allContainers, type PersistentVolume, type Pod, type Stored } from '@naru/api';
 import { isMountPoint } from '@naru/node';
+import { mountOptionsOf } from './claimed-volumes.ts';
 import type { LocalVolumes } from './local-volumes.ts';
 import { setUpHostPath } from './host-path.ts';
 import type { NodePaths } from './node-paths.ts';
@@ -53,7 +54,14 @@ export class LocalPlugin {
     request: MountRequest & { readonly readOnly: boolean },
   ): Promise<string> {
     const { name } = volume.metadata;
-    const { hostPath, volumeMode, mountOptions = [] } = volume.spec ?? {};
+    const { hostPath, volumeMode } = volume.spec ?? {};
+    const mountOptions = mountOptionsOf(volume);
+    if (hostPath !== undefined && mountOptions.length > 0)
+      throw new VolumeError(
+        'MountVolume.MountOptionSupport check',
+        name,
+        'mount options are not supported for this volume type',
+      );
     const { uid } = request.pod.metadata;
     const { access, localVolumes, nodePaths } = this.#options;
     const source =

@@ -7,7 +7,7 @@ import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import { CsiPlugin, type CsiPluginOptions } from './csi/csi-plugin.ts';
 import type { LocalVolumes } from './local-volumes.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
-import { specOf } from '../plan/pod-spec.ts';
+import { usedVolumesOf } from '../plan/pod-spec.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import type { VolumeUsage } from '../plan/usage.ts';
 import { isWritten, writeAtomically } from './atomic-writer.ts';
@@ -126,7 +126,7 @@ export class VolumeManager {
   }
 
   /**
-   * Sets up or updates a pod's volumes, and resolves with their host paths by name; image volumes have none. Resolves with undefined
+   * Sets up or updates a pod's used volumes, and resolves with their host paths by name; image volumes have none. Resolves with undefined
    * while a claim or CSI volume is not mounted yet: `onChange` follows. A volume whose update fails keeps its content. Each failure is
    * a FailedMount event.
    * @throws Error for the first volume that cannot be set up
@@ -135,13 +135,17 @@ export class VolumeManager {
     const { pod } = facts;
     const { uid } = pod.metadata;
     // The runtime mounts image volumes.
-    const volumes = (specOf(pod).volumes ?? []).filter(({ image }) => image === undefined || !this.#options.isolates);
-    if (volumes.some(isReconciled)) this.#reconciler.want(pod, volumes.filter(isReconciled), options);
+    const volumes = usedVolumesOf(pod).filter(({ image }) => image === undefined || !this.#options.isolates);
+    const before = this.#paths.get(uid);
+    // A volume that an ephemeral container is the first to use is set up as for a new pod.
+    const isRunning = ({ name }: Volume): boolean => options.isRunning && (before?.has(name) ?? true);
+    for (const [key, group] of Map.groupBy(volumes.filter(isReconciled), isRunning))
+      this.#reconciler.want(pod, group, { isRunning: key });
     const paths = new Map<string, string>();
     const errors: unknown[] = [];
     for await (const volume of paced(volumes, VOLUMES_PER_TURN)) {
       this.#options.signal.throwIfAborted();
-      const path = await this.#setUpVolume(facts, volume, options).catch((error: unknown) => {
+      const path = await this.#setUpVolume(facts, volume, { isRunning: isRunning(volume) }).catch((error: unknown) => {
         this.#warn(pod, 'FailedMount', messageOf(error));
         const stale = this.#stalePath(uid, volume);
         if (stale === undefined) errors.push(error);
@@ -162,17 +166,19 @@ export class VolumeManager {
 
   /** The usage of a pod's claims and inline CSI volumes, without those that cannot be measured now. */
   async claimUsage(pod: Stored<Pod>): Promise<readonly VolumeUsage[]> {
-    const read = (specOf(pod).volumes ?? []).filter(isReconciled).map(async (volume) => {
-      const usage = await this.#reconciler.measure(pod, volume.name);
-      return usage === undefined ? [] : [{ name: volume.name, claimName: claimNameOf(pod, volume), ...usage }];
-    });
+    const read = usedVolumesOf(pod)
+      .filter(isReconciled)
+      .map(async (volume) => {
+        const usage = await this.#reconciler.measure(pod, volume.name);
+        return usage === undefined ? [] : [{ name: volume.name, claimName: claimNameOf(pod, volume), ...usage }];
+      });
     return (await Promise.all(read)).flat();
   }
 
   /** The directories of the volumes that the kubelet itself creates, by volume name. */
   ownDirectories(pod: Stored<Pod>): ReadonlyMap<string, string> {
     return new Map(
-      (specOf(pod).volumes ?? []).flatMap((volume) => {
+      usedVolumesOf(pod).flatMap((volume) => {
         const kind = ownKindOf(volume);
         return kind === undefined
           ? []

@@ -30,7 +30,7 @@ export class ActualState {
 
 export interface MountRequest {
   readonly pod: Stored<Pod>;
-  /** Whether the pod is already running, which means that an earlier kubelet finished setting up its volumes. */
+  /** Whether the pod is already running with the volume, which means that an earlier kubelet finished setting it up. */
   readonly isRunning: boolean;
   /** Whether this kubelet has already mounted the volume for the pod. */
   readonly isRemount: boolean;

@@ -38,7 +38,6 @@ interface VolumeReconcilerOptions {
 
 interface DesiredPod {
   pod: Stored<Pod>;
-  isRunning: boolean;
   readonly volumes: Map<string, DesiredVolume>;
   /** The number of its volumes that are being resolved. */
   resolving: number;
@@ -48,6 +47,8 @@ interface DesiredPod {
 interface DesiredVolume extends DesiredVolumeFacts {
   readonly owner: DesiredPod;
   readonly source: Volume;
+  /** See `MountRequest`. */
+  isRunning: boolean;
   uniqueName: string | undefined;
   next: DesiredVolumeFacts['next'];
   mounter?: Mounter;
@@ -111,24 +112,25 @@ export class VolumeReconciler {
     return volumeStates(desired.map(pluginOf), mounted.map(pluginOf));
   }
 
-  /** Adds a pod's volumes to the desired state until `release` is called. A pod's volumes never change. */
+  /** Adds volumes of a pod to the desired state until `release` is called. A volume's source never changes. */
   want(pod: Stored<Pod>, sources: readonly Volume[], { isRunning }: { readonly isRunning: boolean }): void {
     const { uid: podUid } = pod.metadata;
-    const known = this.#desired.get(podUid);
-    if (known !== undefined) {
-      Object.assign(known, { pod, isRunning });
-      return;
+    const owner: DesiredPod = this.#desired.get(podUid) ?? {
+      pod,
+      volumes: new Map(),
+      resolving: 0,
+      unwanted: new AbortController(),
+    };
+    const { volumes } = owner;
+    const { size } = volumes;
+    owner.pod = pod;
+    for (const source of sources) {
+      const { name } = source;
+      const known = volumes.get(name);
+      if (known !== undefined) known.isRunning = isRunning;
+      else volumes.set(name, { owner, source, podUid, name, isRunning, uniqueName: undefined, next: 'resolve' });
     }
-    const owner: DesiredPod = { pod, isRunning, volumes: new Map(), resolving: 0, unwanted: new AbortController() };
-    for (const source of sources)
-      owner.volumes.set(source.name, {
-        owner,
-        source,
-        podUid,
-        name: source.name,
-        uniqueName: undefined,
-        next: 'resolve',
-      });
+    if (volumes.size === size) return;
     this.#desired.set(podUid, owner);
     this.#fail(podUid, new Error('the pod needs its volumes again'));
     this.#released.delete(podUid);
@@ -275,7 +277,7 @@ export class VolumeReconciler {
       return;
     }
     const { volume } = operation;
-    const { pod, isRunning, unwanted } = volume.owner;
+    const { pod, unwanted } = volume.owner;
     const signal = AbortSignal.any([unwanted.signal, this.#options.signal]);
     if (operation.type === 'resolve' || volume.mounter === undefined) {
       volume.owner.resolving++;
@@ -286,7 +288,7 @@ export class VolumeReconciler {
       return;
     }
     const isRemount = volume.path !== undefined;
-    const { mounter } = volume;
+    const { mounter, isRunning } = volume;
     const request: MountRequest = { pod, isRunning, isRemount, signal, warn: (...event) => warn(pod, ...event) };
     volume.path = await measureOperation(
       metrics,

@@ -11,7 +11,7 @@ import type { Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { ephemeralCsiVolume, persistentCsiVolume } from './csi/csi-volume.ts';
 import type { CsiPlugin } from './csi/csi-plugin.ts';
-import { findClaimedVolume, type ClaimedVolume } from './claimed-volumes.ts';
+import { findClaimedVolume, mountOptionsOf, type ClaimedVolume } from './claimed-volumes.ts';
 import type { LocalPlugin } from './local-plugin.ts';
 import type { NfsPlugin } from './nfs-plugin.ts';
 import { VolumeError, type ActualState, type Mounter } from './volume-plugin.ts';
@@ -89,7 +89,10 @@ export class VolumeResolver {
     if (spec.local !== undefined || spec.hostPath !== undefined) return local.mounter(claimed.volume, { readOnly });
     // As upstream, only the pod's reference makes the mount read-only, and not the PersistentVolume's own field.
     if (spec.nfs !== undefined)
-      return nfs.mounter({ ...spec.nfs, name, readOnly, mountOptions: spec.mountOptions }, pod.metadata.uid);
+      return nfs.mounter(
+        { ...spec.nfs, name, readOnly, mountOptions: mountOptionsOf(claimed.volume) },
+        pod.metadata.uid,
+      );
     if (spec.csi === undefined) throw noPluginError(name);
     return await csi.mounter(persistentCsiVolume(claimed.volume, spec.csi, { readOnly }), { claimed, signal });
   }

@@ -13,6 +13,7 @@ import {
   type PodSpec,
   type PodStatus,
   type Stored,
+  type Volume,
 } from '@naru/api';
 import type { Client, Informer, InformerHandlers } from '@naru/client';
 import { silentLogger } from '@naru/component';
@@ -466,4 +467,10 @@ export class TestNode implements AsyncDisposable {
       { clock, random, logger, signal },
     );
   }
+}
+
+/** The fields of a pod whose one container mounts all of the volumes. */
+export function mounting(volumes: readonly Volume[]): Pick<PodSpec, 'containers' | 'volumes'> {
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  return { volumes: [...volumes], containers: [{ name: 'main', image: 'host', command: ['x'], volumeMounts }] };
 }

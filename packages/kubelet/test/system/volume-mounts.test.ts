@@ -21,7 +21,7 @@ import { systemClock } from '@naru/component';
 import { isMountPoint, mountsAt, mountsBelow, removeTree, unmountTree } from '@naru/node';
 import { applyFsGroup } from '../../src/volume/volume-ownership.ts';
 import { DRIVER, TestDriver } from '../support/test-driver.ts';
-import { TestNode } from '../support/test-node.ts';
+import { mounting, TestNode } from '../support/test-node.ts';
 import { VolumeAccess } from '../../src/volume/access/volume-access.ts';
 
 const skip = process.getuid?.() !== 0 && 'only root can mount';
@@ -61,7 +61,7 @@ async function nodeWithClaim(spec: PersistentVolume['spec'], driver?: TestDriver
 
 const onClaim = (securityContext: PodSpec['securityContext'] = {}): Partial<PodSpec> => ({
   securityContext,
-  volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }],
+  ...mounting([{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }]),
 });
 const claimPath = (node: TestNode, pod: Stored<Pod>): string => node.volumes.pathOf(pod, 'data') ?? '';
 
@@ -80,11 +80,11 @@ await t.test('Secrets and memory volumes are on tmpfs, also after a reboot', { s
   await node.start();
   const pod = await start(node, 'p', {
     securityContext: { fsGroup: 1234 },
-    volumes: [
+    ...mounting([
       { name: 'cache', emptyDir: { medium: 'Memory', sizeLimit: '1Mi' } },
       { name: 'disk', emptyDir: {} },
       { name: 's', secret: { secretName: 's' } },
-    ],
+    ]),
   });
   const [cache, disk] = [node.volumes.emptyDirPath(pod, 'cache'), node.volumes.emptyDirPath(pod, 'disk')];
   const secretPath = join(cache, '..', '..', 'kubernetes.io~secret', 's');
@@ -112,11 +112,23 @@ await t.test('Secrets and memory volumes are on tmpfs, also after a reboot', { s
   t.strictSame(mounts(), []);
 });
 
+await t.test('fsGroup applies to the volumes that an ephemeral container is the first to use', { skip }, async (t) => {
+  const disk = newDirectory();
+  await using node = await nodeWithClaim({ local: { path: disk } });
+  const { volumes = [], containers } = mounting([...(onClaim().volumes ?? []), { name: 'scratch', emptyDir: {} }]);
+  const pod = await start(node, 'p', { securityContext: { fsGroup: 1234 }, volumes });
+  t.not(statSync(disk).gid, 1234);
+  const ephemeralContainers = containers.map((each) => ({ ...each, name: 'debugger' }));
+  node.update('p', (old) => ({ ...old, spec: { containers: [], ...old.spec, ephemeralContainers } }));
+  await node.until(() => node.status('p').ephemeralContainerStatuses?.[0]?.state?.running !== undefined);
+  t.same([statSync(disk).gid, statSync(node.volumes.emptyDirPath(pod, 'scratch')).gid], [1234, 1234]);
+});
+
 await t.test("a projected token and its link belong to the pod's user", { skip }, async (t) => {
   await using node = new TestNode({ isolates: true });
   await node.start();
   const volumes = [{ name: 't', projected: { sources: [{ serviceAccountToken: { path: 'token' } }] } }];
-  const pod = await start(node, 'p', { securityContext: { runAsUser: 1000 }, volumes });
+  const pod = await start(node, 'p', { securityContext: { runAsUser: 1000 }, ...mounting(volumes) });
   const token = join(node.volumes.ownDirectories(pod).get('t') ?? '', 'token');
   t.same([statSync(token).uid, lstatSync(token).uid], [1000, 1000]);
 });
@@ -125,7 +137,7 @@ await t.test('a Secret that an earlier release wrote to disk moves when its pod 
   await using node = new TestNode({ isolates: true });
   node.putObject(secret('one'));
   await node.start();
-  await start(node, 'p', { volumes: [{ name: 's', secret: { secretName: 's' } }] });
+  await start(node, 'p', mounting([{ name: 's', secret: { secretName: 's' } }]));
   const [directory = ''] = mountsBelow(node.dir);
   const copy = newDirectory();
   execFileSync('cp', ['-a', `${directory}/.`, copy]);

@@ -2,7 +2,7 @@ import { claimReferencesOf, type Pod, type Stored, type Volume } from '@naru/api
 import type { Client } from '@naru/client';
 import { messageOf, type Cancel, type Clock } from '@naru/component';
 import type { ObjectCache } from '../../object-cache.ts';
-import { specOf } from '../../plan/pod-spec.ts';
+import { usedVolumesOf } from '../../plan/pod-spec.ts';
 import type { PodRecorder } from '../../pod/pod-events.ts';
 import type { PodStorage } from '../../pod/pod-storage.ts';
 import type { PodSandbox } from '../../runtime-service.ts';
@@ -102,13 +102,14 @@ export class HollowVolumes implements PodStorage {
     const { client, signal } = this.#options;
     const problems: string[] = [];
     const facts = { pod, podIPs: [], hostIPs: [], allocatable: {} };
-    for (const volume of (specOf(pod).volumes ?? []).flatMap((each) => objectSources(each) ?? []))
+    const used = new Set(usedVolumesOf(pod));
+    for (const volume of [...used].flatMap((each) => objectSources(each) ?? []))
       await runStep(
         'MountVolume.SetUp',
         volume.name,
         async () => await this.#files.payloadOf(facts, volume, signal),
       ).catch((error: unknown) => problems.push(messageOf(error)));
-    for (const reference of claimReferencesOf(pod))
+    for (const reference of claimReferencesOf(pod).filter(({ volume }) => used.has(volume)))
       await findClaimedVolume(client, pod, reference, signal).catch((error: unknown) =>
         problems.push(unresolvedError(reference.volume.name, error).message),
       );

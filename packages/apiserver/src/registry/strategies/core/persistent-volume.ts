@@ -5,6 +5,7 @@ import {
   fieldRequired,
   pushAll,
   semanticDeepEqual,
+  volumeAnnotations,
   wellKnownLabels,
   type FieldError,
   type PersistentVolume,
@@ -33,6 +34,23 @@ import {
 } from '../warnings.ts';
 
 type VolumeSpec = Unvalidated<'V1PersistentVolumeSpec'>;
+
+/** The sources that may have the deprecated annotation for mount options. */
+const sourcesWithMountOptions = [
+  'awsElasticBlockStore',
+  'azureDisk',
+  'azureFile',
+  'cephfs',
+  'cinder',
+  'gcePersistentDisk',
+  'glusterfs',
+  'iscsi',
+  'nfs',
+  'photonPersistentDisk',
+  'quobyte',
+  'rbd',
+  'vsphereVolume',
+] as const;
 
 function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
   const spec = (object['spec'] ?? {}) as VolumeSpec;
@@ -74,6 +92,14 @@ function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
     if (spec.csi === undefined)
       errors.push(fieldRequired('spec.csi', 'has to be specified when using volumeAttributesClassName'));
   }
+  const { mountOptions } = volumeAnnotations;
+  if (
+    object.metadata.annotations?.[mountOptions] !== undefined &&
+    sourcesWithMountOptions.every((each) => spec[each] === undefined)
+  )
+    errors.push(
+      fieldForbidden(`metadata.annotations.${mountOptions}`, 'may not specify mount options for this volume type'),
+    );
   return errors;
 }
 
@@ -139,7 +165,7 @@ type VolumeStatus = Unvalidated<'V1PersistentVolumeStatus'>;
 
 const deprecatedAnnotations = {
   ...storageClassAnnotation,
-  'volume.beta.kubernetes.io/mount-options': 'deprecated since v1.31; use "mountOptions" attribute instead',
+  [volumeAnnotations.mountOptions]: 'deprecated since v1.31; use "mountOptions" attribute instead',
 };
 
 function warnings({ metadata, spec = {} }: PersistentVolume): string[] {
