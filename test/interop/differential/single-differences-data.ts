@@ -11,8 +11,6 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'jobs.batch: create with a selector of its own @ message',
   // Both return 404 for the missing Node. Upstream's message calls it a pod.
   'pods: a budget that allows nothing @ message',
-  // Upstream stores a Pod's zero grace period before it removes the Pod, so watchers get one more MODIFIED event.
-  'pods: watch its life @ body',
   // Upstream treats a request without credentials as system:anonymous (403). In naru, anonymous access is off by default (401).
   'access: nobody gets pods @ outcome',
   // Both return 500: upstream as plain text, naru as a Status.
