@@ -1,4 +1,5 @@
 /** What a write requires of the object's resourceVersion, namespace, pending deletion and disruption budget. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { formatTime } from '@naru/api';
 import { settle, testEnvironment } from '@naru/testkit';
 import t from '@naru/testkit/tap';
@@ -155,5 +156,46 @@ await t.test('an eviction that a disruption budget refuses names the cause', asy
       body: { apiVersion: 'policy/v1', kind: 'Eviction', metadata },
     });
     t.match(body, { code: 429, details: { causes: [{ message }] } });
+  }
+});
+
+await t.test('an eviction that needs no budget is refused if the pod becomes ready meanwhile', async (t) => {
+  const pods = '/api/v1/namespaces/default/pods';
+  const type = 'application/merge-patch+json';
+  const budget = '/apis/policy/v1/namespaces/default/poddisruptionbudgets/guarded';
+  await api.request('PATCH', budget, { type, body: { spec: { unhealthyPodEvictionPolicy: 'AlwaysAllow' } } });
+  const ready = { status: { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] } };
+  for (const phase of ['Pending', 'Running']) {
+    const outcomes = new Set<string>();
+    // The status update starts at each step of the eviction.
+    for (let turns = 0; turns < 12; turns++) {
+      const metadata = { name: `${phase.toLowerCase()}-${turns}` };
+      const pod = `${pods}/${metadata.name}`;
+      const spec = { nodeName: 'n', containers: [{ name: 'c', image: 'i' }] };
+      await api.request('POST', pods, { body: { metadata, spec } });
+      await api.request('PATCH', `${pod}/status`, { type, body: { status: { phase } } });
+      await settle();
+      const eviction = api.request('POST', `${pod}/eviction`, {
+        body: { apiVersion: 'policy/v1', kind: 'Eviction', metadata },
+      });
+      for (let i = 0; i < turns; i++) await nextTurn();
+      const { body } = await api.request('PATCH', `${pod}/status`, { type, body: ready });
+      const order = body.metadata['deletionTimestamp'] === undefined ? 'ready first' : 'evicted first';
+      outcomes.add(`${order}: ${(await eviction).status}`);
+    }
+    t.same([...outcomes].sort(), ['evicted first: 201', 'ready first: 429'], phase);
+  }
+});
+
+await t.test('an eviction with invalid delete options fails with the messages of upstream', async (t) => {
+  for (const [deleteOptions, message] of [
+    [{ preconditions: { uid: 'other' } }, /^Operation cannot be fulfilled on Pod "a": the UID in the precondition/u],
+    [
+      { ignoreStoreReadErrorWithClusterBreakingPotential: true },
+      /^Eviction\.policy "a" is invalid: deleteOptions\.ignore\w+: Invalid value: true: can not be set for pod eviction/u,
+    ],
+  ] as const) {
+    const body = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: 'a' }, deleteOptions };
+    t.match((await api.request('POST', '/api/v1/namespaces/default/pods/a/eviction', { body })).body, { message });
   }
 });

@@ -146,7 +146,7 @@ function hasSpecFinalizers({ spec }: UnstructuredObject): boolean {
 }
 
 /** @throws StatusError Conflict if the UID or resourceVersion precondition does not match. */
-function checkDeletion(resource: Resource, { metadata }: Stored, { preconditions = {} }: DeleteOptions): void {
+export function checkDeletion(resource: Resource, { metadata }: Stored, { preconditions = {} }: DeleteOptions): void {
   const { name, uid, resourceVersion = '' } = metadata;
   const { uid: ofUid = uid, resourceVersion: ofVersion = resourceVersion } = preconditions;
   const isOther = ofUid !== uid;

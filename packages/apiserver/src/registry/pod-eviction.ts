@@ -2,11 +2,17 @@
 import { namespaceOf, StatusError, type Stored } from '@naru/api';
 import {
   cloneJson,
+  fieldInvalid,
   findCondition,
   formatTime,
   isConditionTrue,
+  isConflict,
+  isTerminalPhase,
   labelSelectorFrom,
   newForbidden,
+  newInvalid,
+  newModifiedConflict,
+  newNotFound,
   newStatusError,
   podDisruptionBudgets,
   setCondition,
@@ -15,15 +21,18 @@ import {
   type Pod,
   type PodDisruptionBudget,
 } from '@naru/api';
-import { deleteObject } from './deletion.ts';
-import { checkPreconditions, type GenericRegistry } from './generic-registry.ts';
+import { checkDeletion, deleteObject } from './deletion.ts';
+import type { GenericRegistry } from './generic-registry.ts';
 import { ownFieldManager, type RequestContext } from '../request/request-context.ts';
+import { readObject } from '../storage/object-codec.ts';
 import { trackFields } from './track-fields.ts';
-import { refuseUnsafeDelete } from './unsafe-deletion.ts';
+import { isUnsafeDelete, UNSAFE_DELETE_OPTION } from './unsafe-deletion.ts';
 
 /** Maximum number of evictions awaiting confirmation by the disruption controller. Further evictions are rejected. */
 const DISRUPTED_PODS_MAX = 2000;
 const RETRY_SECONDS = 10;
+/** Maximum attempts to evict a pending pod that keeps changing. */
+const PENDING_TRIES_MAX = 20;
 
 interface PodEvictionOptions {
   readonly pods: GenericRegistry;
@@ -37,26 +46,54 @@ export async function evictPod(
   options: DeleteOptions,
   context: RequestContext,
 ): Promise<void> {
-  refuseUnsafeDelete(options, 'pod eviction');
-  const { namespace } = context;
-  const pod = pods.cache.parsed(pods.get(namespace, name)) as Pod;
-  const budget = canIgnoreBudgets(pod) ? undefined : budgetOf(pod, budgets);
-  let deletion = options;
-  if (budget !== undefined) {
-    if (isEvictableUnhealthy(pod, budget)) {
-      // Evicting an unready pod uses no budget. The preconditions ensure that the pod has not changed since this check.
-      const { uid, resourceVersion } = pod.metadata;
-      deletion = { ...options, preconditions: { uid, resourceVersion, ...options.preconditions } as object };
-    } else await decrementBudget(budgets, budget.metadata.name, name, context);
+  if (isUnsafeDelete(options)) {
+    const detail = 'can not be set for pod eviction, try after removing the option';
+    const error = fieldInvalid(`deleteOptions.${UNSAFE_DELETE_OPTION}`, true, detail);
+    throw newInvalid({ group: 'policy', kind: 'Eviction' }, name, [error]);
   }
-  const marked = await markDisrupted(pods, name, deletion, context);
-  await deleteObject(pods, name, marked, { ...context, isAdmitted: true });
+  const { namespace } = context;
+  const { preconditions } = options;
+  const evict = async (deletion: DeleteOptions): Promise<void> => {
+    const marked = context.dryRun ? deletion : await markDisrupted(pods, name, deletion, context);
+    await deleteObject(pods, name, marked, { ...context, isAdmitted: true });
+  };
+  /** Evicts a pod that needs no budget in its current state. Resolves with false if it has changed meanwhile. */
+  const evictUnchanged = async ({ metadata: { uid, resourceVersion = '' } }: Pod): Promise<boolean> => {
+    try {
+      await evict({ ...options, preconditions: { resourceVersion, ...preconditions } });
+      return true;
+    } catch (error) {
+      const isForAnother = preconditions?.uid !== undefined && preconditions.uid !== uid;
+      if (!isConflict(error) || isForAnother || preconditions?.resourceVersion !== undefined) throw error;
+      return false;
+    }
+  };
+  let pod = pods.cache.parsed(pods.get(namespace, name)) as Pod;
+  for (let tries = 1; pod.status?.phase === 'Pending' && pod.metadata.deletionTimestamp === undefined; tries++) {
+    if (await evictUnchanged(pod)) return;
+    if (tries === PENDING_TRIES_MAX) throw newModifiedConflict(pods.resource, name);
+    pod = await readPod(pods, namespace, name);
+  }
+  const budget = canIgnoreBudgets(pod) ? undefined : budgetOf(pod, budgets);
+  if (budget !== undefined && isEvictableUnhealthy(pod, budget)) {
+    if (await evictUnchanged(pod)) return;
+    throw newBudgetNotReady(budget.metadata.name);
+  }
+  if (budget !== undefined) await decrementBudget(budgets, budget.metadata.name, name, context);
+  await evict(options);
 }
 
-/** Whether the pod can be evicted regardless of budgets, because it is pending, finished or already terminating. */
+/** Reads from the store, which is ahead of the cache after a conflict. */
+async function readPod(pods: GenericRegistry, namespace: string, name: string): Promise<Pod> {
+  const key = pods.keyOf(namespace, name);
+  const stored = await pods.store.get(key);
+  if (stored === undefined) throw newNotFound(pods.resource, name);
+  return readObject(key, stored);
+}
+
+/** Whether the pod can be evicted regardless of budgets, because it is finished or already terminating. */
 function canIgnoreBudgets({ metadata, status }: Pod): boolean {
-  const phase = status?.phase ?? '';
-  return phase === 'Succeeded' || phase === 'Failed' || phase === 'Pending' || metadata.deletionTimestamp !== undefined;
+  return isTerminalPhase(status?.phase) || metadata.deletionTimestamp !== undefined;
 }
 
 function budgetOf(pod: Pod, budgets: GenericRegistry): Stored<PodDisruptionBudget> | undefined {
@@ -125,8 +162,7 @@ type BudgetStatus = NonNullable<PodDisruptionBudget['status']>;
 /** Returns the budget's status if it allows one more disruption. @throws StatusError TooManyRequests or Forbidden. */
 function checkBudget({ metadata, status }: Stored<PodDisruptionBudget>): BudgetStatus {
   const { name, generation = 0 } = metadata;
-  if (status === undefined || (status.observedGeneration ?? 0) < generation)
-    throw newBudgetRefusal(`The disruption budget ${name} is still being processed by the server.`, RETRY_SECONDS);
+  if (status === undefined || (status.observedGeneration ?? 0) < generation) throw newBudgetNotReady(name);
   const { disruptionsAllowed = 0, disruptedPods = {} } = status;
   if (disruptionsAllowed < 0) throw newBrokenBudget(name, 'pdb disruptions allowed is negative');
   if (Object.keys(disruptedPods).length > DISRUPTED_PODS_MAX)
@@ -157,6 +193,10 @@ function newBrokenBudget(name: string, why: string): StatusError {
   });
 }
 
+function newBudgetNotReady(name: string): StatusError {
+  return newBudgetRefusal(`The disruption budget ${name} is still being processed by the server.`, RETRY_SECONDS);
+}
+
 function newBudgetRefusal(message: string, retryAfterSeconds: number | undefined): StatusError {
   return newStatusError('TooManyRequests', "Cannot evict pod as it would violate the pod's disruption budget.", {
     causes: [{ reason: 'DisruptionBudget', message }],
@@ -180,13 +220,13 @@ async function markDisrupted(
   const { preconditions } = options;
   const { object } = await pods.guaranteedUpdate(context.namespace, name, context, (old) => {
     const marked = cloneJson(old);
-    checkPreconditions(pods.resource, old, preconditions?.uid, preconditions?.resourceVersion);
+    checkDeletion(pods.resource, old, options);
     const pod = marked as Pod;
     const conditions = setCondition(pod.status?.conditions, condition, formatTime(context.nowMs));
     pod.status = { ...pod.status, conditions: [...conditions] as never };
     return Promise.resolve({ object: marked });
   });
   const { resourceVersion } = object.metadata;
-  if (preconditions?.resourceVersion === undefined || resourceVersion === undefined || context.dryRun) return options;
+  if (preconditions?.resourceVersion === undefined || resourceVersion === undefined) return options;
   return { ...options, preconditions: { ...preconditions, resourceVersion } };
 }

@@ -18,10 +18,10 @@ export function isUnsafeDelete(options: DeleteOptions): boolean {
   return options[UNSAFE_DELETE_OPTION] === true;
 }
 
-/** For operations other than the deletion of one object. @throws StatusError Invalid if the option is set. */
-export function refuseUnsafeDelete(options: DeleteOptions, operation: string): void {
+/** For the deletion of a collection. @throws StatusError Invalid if the option is set. */
+export function refuseUnsafeDelete(options: DeleteOptions): void {
   if (!isUnsafeDelete(options)) return;
-  const detail = `is not allowed with ${operation}, try again after removing the option`;
+  const detail = 'is not allowed with DELETECOLLECTION, try again after removing the option';
   throw newInvalid(deleteOptionsKind, '', [fieldInvalid(UNSAFE_DELETE_OPTION, true, detail)]);
 }
 

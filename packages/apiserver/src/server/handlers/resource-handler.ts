@@ -368,7 +368,7 @@ export class ResourceHandler {
   async #deleteCollection(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
     const { registry } = served;
     const options = deleteOptionsOf(request.query, request.body);
-    refuseUnsafeDelete(options, 'DELETECOLLECTION');
+    refuseUnsafeDelete(options);
     warnOfOrphans(request, registry, options);
     const base = requestContextOf(request);
     const context = { ...base, dryRun: options.dryRun !== undefined };
