@@ -191,6 +191,28 @@ for (const kubelet of ['running', 'down'])
     t.same(calls(node, /end/u), ['3 end main-0 137']);
   });
 
+await t.test('a pod that a controller marks as Failed is stopped, and keeps that phase', async (t) => {
+  await using node = new TestNode();
+  node.runtime.programs['main'] = { onStop: { ms: 0, exitCode: 0 } };
+  await node.start();
+  node.create('p', { restartPolicy: 'Never' });
+  await node.clock.advance(1000);
+  node.update('p', (pod) => ({ ...pod, status: { ...pod.status, phase: 'Failed' } }));
+  await node.clock.advance(1000);
+  t.match(node.status('p'), { phase: 'Failed', containerStatuses: [{ state: { terminated: { exitCode: 0 } } }] });
+});
+
+await t.test('an event says why a deleted pod cannot be stopped', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  node.create('p', {});
+  await node.clock.advance(1000);
+  node.runtime.stopContainer = () => Promise.reject(new Error('the shim hangs'));
+  node.delete('p');
+  await node.clock.advance(100);
+  t.match([node.events.at(-1), node.messages.at(-1)], ['FailedKillPod', 'error killing pod: the shim hangs']);
+});
+
 await t.test('a pod that is deleted before it has run becomes Failed', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['main'] = { startMs: 60_000 };

@@ -392,18 +392,29 @@ export class PodWorker {
 
   /** Stops a failed or completed pod that still exists in the API. Its exited containers are kept for their logs, unless it was evicted. */
   async #stopPod(runtime: RuntimePod): Promise<void> {
-    const { probes, storage, killer, sandboxes } = this.#options;
+    const { probes, storage, sandboxes } = this.#options;
     const own = specOf(this.#pod).terminationGracePeriodSeconds ?? 30;
     const grace = Math.min(own, this.#graceSecondsMax);
     probes.remove(this.uid);
-    await killer.killPod(this.#pod, runtime, Math.max(1, grace));
-    await sandboxes.stop(runtime);
+    await this.#killPod(runtime, Math.max(1, grace));
     this.#report(await this.#readRuntime(), { isTerminated: true });
     await this.#unprepareClaims();
     await storage.unmount(this.uid);
     if (!this.#discards && this.status.reason !== 'Evicted') return;
     await sandboxes.remove(this.uid);
     await storage.removeLogs(this.#pod);
+  }
+
+  /** Stops the pod's containers, and then its sandboxes. */
+  async #killPod(runtime: RuntimePod, graceSeconds: number): Promise<void> {
+    const { killer, sandboxes, signal } = this.#options;
+    try {
+      await killer.killPod(this.#pod, runtime, graceSeconds);
+      await sandboxes.stop(runtime);
+    } catch (error) {
+      if (!signal.aborted) this.#event('Warning', 'FailedKillPod', `error killing pod: ${messageOf(error)}`);
+      throw error;
+    }
   }
 
   /** Releases the pod's ResourceClaims, and lets the status manager write the terminal phase that it held back. */
@@ -424,15 +435,14 @@ export class PodWorker {
   }
 
   async #act(runtime: RuntimePod): Promise<number | undefined> {
-    const { storage, sandboxes, killer } = this.#options;
+    const { storage, sandboxes } = this.#options;
     const actions = this.#actions(runtime);
     const sandbox = readySandbox(runtime);
     if (actions.killPod) {
       if (actions.createSandbox !== undefined)
         this.#event('Normal', 'SandboxChanged', 'Pod sandbox changed, it will be killed and re-created.');
       for (const { id, metadata } of actions.createSandbox?.survivors ?? []) this.#starts.markKilled(metadata.name, id);
-      await killer.killPod(this.#pod, runtime, gracePeriodSeconds(this.#pod));
-      await sandboxes.stop(runtime);
+      await this.#killPod(runtime, gracePeriodSeconds(this.#pod));
       if (actions.createSandbox === undefined) {
         this.#report(await this.#readRuntime(), { isTerminated: isTerminalPhase(this.status.phase) });
         return undefined;
@@ -569,12 +579,11 @@ export class PodWorker {
 
   /** Terminates a pod that is being deleted: stops its containers and sandboxes, and reports the final status. */
   async #syncTerminatingPod(): Promise<void> {
-    const { probes, killer, sandboxes } = this.#options;
+    const { probes } = this.#options;
     const runtime = await this.#readRuntime();
     probes.stopLiveness(this.uid);
-    await killer.killPod(this.#pod, runtime, this.#terminationGraceSeconds());
+    await this.#killPod(runtime, this.#terminationGraceSeconds());
     probes.remove(this.uid);
-    await sandboxes.stop(runtime);
     if (!this.isGone) this.#report(await this.#readRuntime(), { isTerminated: true });
     this.#state = { name: 'terminated', isGone: this.isGone };
     this.#options.onResourcesChanged();

@@ -97,6 +97,9 @@ export class StatusManager {
     entry.known = pod.status ?? {};
     if (versionOf(pod) === entry.knownVersion) return;
     entry.knownVersion = versionOf(pod);
+    // A terminal phase is final, also if a controller has set it. A mirror pod's phase says nothing about its static pod.
+    if (uid === pod.metadata.uid && isTerminalPhase(entry.known.phase) && entry.desired?.phase !== entry.known.phase)
+      entry.desired &&= withPhaseOf(entry.known, entry.desired);
     this.#enqueue(uid);
   }
 

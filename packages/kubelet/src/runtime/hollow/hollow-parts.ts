@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { equalJson, localVolumeDirectories, type Pod, type Stored } from '@naru/api';
+import { equalJson, isTerminalPhase, localVolumeDirectories, type Pod, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { findContainerLog } from '../../log/container-log.ts';
 import type { UsageSource } from '../../node/usage-reader.ts';
@@ -32,6 +32,7 @@ function needsSync(pod: Stored<Pod>, previous: Stored<Pod>): boolean {
     a.generation !== b.generation ||
     a.deletionTimestamp !== b.deletionTimestamp ||
     a.deletionGracePeriodSeconds !== b.deletionGracePeriodSeconds ||
+    isTerminalPhase(pod.status?.phase) !== isTerminalPhase(previous.status?.phase) ||
     !equalJson(a.annotations, b.annotations) ||
     (pod.spec?.readinessGates !== undefined && !equalJson(pod.status?.conditions, previous.status?.conditions)) ||
     // The next sync reports ImagePullBackOff.
