@@ -7,6 +7,7 @@ import {
   isNotFound,
   namespaces,
   newControllerRef,
+  newModifiedConflict,
   pods,
   replicaSets,
   secrets,
@@ -202,7 +203,8 @@ for (const [when, path] of [
 
 await t.test('the garbage collector', async (t) => {
   const widgets: Resource = { ...configMaps, group: 'example.com', resource: 'widgets', kind: 'Widget' };
-  const resources = [configMaps, namespaces, secrets, widgets];
+  const unwatchable: Resource = { ...configMaps, resource: 'gadgets', kind: 'Gadget', verbs: ['get', 'delete'] };
+  const resources = [configMaps, namespaces, secrets, widgets, unwatchable];
   await using running = await Running.start(
     (context) => [new GarbageCollector(context)],
     {},
@@ -272,6 +274,33 @@ await t.test('the garbage collector', async (t) => {
     server.releaseWatches();
     t.ok(server.requests.some(({ method, path }) => method === 'DELETE' && path.endsWith('/adopted')));
     t.ok(await exists(configMaps, 'adopted'));
+  });
+
+  await t.test('deletes a dependent whose resourceVersion changes all the time', async (t) => {
+    await configMap('busy', [reference(await configMap('third-owner'))]);
+    await settle();
+    const { server } = running;
+    const discovery = server.reactor;
+    server.reactor = (request, response) =>
+      request.method === 'DELETE' && JSON.stringify(request.body ?? '').includes('resourceVersion')
+        ? response
+            .writeHead(409, { 'content-type': 'application/json' })
+            .end(JSON.stringify(newModifiedConflict(configMaps, 'busy').status)).writableEnded
+        : discovery?.(request, response) === true;
+    await client.delete(configMaps, 'third-owner', { namespace: 'default' });
+    await settle();
+    server.reactor = discovery;
+    t.notOk(await exists(configMaps, 'busy'));
+  });
+
+  await t.test('notices the deletion of an owner that cannot be watched', async (t) => {
+    const metadata = { name: 'gadget', namespace: 'default' };
+    const owner = await client.create(unwatchable, { apiVersion: 'v1', kind: 'Gadget', metadata });
+    await configMap('part', [reference(owner, { kind: 'Gadget' })]);
+    await settle();
+    await client.delete(unwatchable, 'gadget', { namespace: 'default' });
+    await running.clock.advance(30_000);
+    t.notOk(await exists(configMaps, 'part'));
   });
 
   await t.test('keeps a cluster-scoped object with a namespaced owner, and records an event', async (t) => {

@@ -1,4 +1,12 @@
-import { isConflict, isNotFound, namespaceOf, type OwnerReference, type Resource, type Stored } from '@naru/api';
+import {
+  equalJson,
+  isConflict,
+  isNotFound,
+  namespaceOf,
+  type OwnerReference,
+  type Resource,
+  type Stored,
+} from '@naru/api';
 import { Controller, isUnserved, type EventRecorder, type ReconcileResult } from '@naru/client';
 import { realTime } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
@@ -22,6 +30,8 @@ import { planDependent, type OwnerState } from './plan.ts';
 const START_RETRY_MS = 2000;
 /** Delay between attempts to orphan while the graph is incomplete. */
 const ORPHAN_RETRY_MS = 500;
+/** Interval between checks of an owner that exists, but that no watch has reported. */
+const UNOBSERVED_CHECK_MS = 30_000;
 
 interface Dependent {
   readonly identity: Identity;
@@ -133,7 +143,7 @@ export class GarbageCollector implements ControlLoop {
     this.#enqueue(this.#graph.absent(identity));
   }
 
-  async #deleteItem(uid: string, signal: AbortSignal): Promise<void> {
+  async #deleteItem(uid: string, signal: AbortSignal): Promise<ReconcileResult | void> {
     const node = this.#graph.get(uid);
     if (node === undefined) return;
     // Already being deleted, and not waiting for dependents.
@@ -147,7 +157,7 @@ export class GarbageCollector implements ControlLoop {
       this.#notFound(identity);
       return;
     }
-    if (node.virtual) return;
+    if (node.virtual) return { requeueAfterMs: UNOBSERVED_CHECK_MS, requeueKind: 'periodic' };
     if (isTerminating(live)) {
       // Until the graph shows the deletion, it may also lack dependents. The pending event requeues the node.
       if (isDeletingDependents(node)) await this.#finishForeground(node, live, signal);
@@ -187,7 +197,7 @@ export class GarbageCollector implements ControlLoop {
     const { resource, uid } = node;
     if (resource === undefined) return;
     const plan = planDependent(node, object.metadata, states);
-    const { name, namespace, resourceVersion } = object.metadata;
+    const { name, namespace, resourceVersion, ownerReferences } = object.metadata;
     switch (plan.type) {
       case 'keep':
         return;
@@ -197,12 +207,20 @@ export class GarbageCollector implements ControlLoop {
       case 'delete': {
         if (plan.unblock !== undefined)
           await this.#patchMetadata(resource, object, { ownerReferences: plan.unblock }, signal);
+        const remove = async (preconditions: { readonly uid: string }): Promise<unknown> => {
+          const body = { preconditions, propagationPolicy: plan.propagationPolicy };
+          return await client.delete(resource, name, { namespace, signal, body });
+        };
         // The resourceVersion precondition guards against a concurrent adoption.
         const preconditions =
           plan.unblock === undefined && resourceVersion !== undefined ? { uid, resourceVersion } : { uid };
-        const body = { preconditions, propagationPolicy: plan.propagationPolicy };
         try {
-          await client.delete(resource, name, { namespace, signal, body });
+          await remove(preconditions).catch(async (error: unknown) => {
+            // Other changes must not keep an object that is updated all the time from being deleted.
+            const live = isConflict(error) ? await this.#getNode(node, signal) : undefined;
+            if (live === undefined || !equalJson(live.metadata.ownerReferences, ownerReferences)) throw error;
+            await remove({ uid });
+          });
         } catch (error) {
           if (await this.#isAbsent(error, resource, signal)) this.#notFound(identity);
           else throw error;

@@ -24,6 +24,9 @@ type DependentPlan =
       readonly unblock: readonly OwnerReference[] | undefined;
     };
 
+const unblocked = (reference: OwnerReference): OwnerReference =>
+  reference.blockOwnerDeletion === true ? { ...reference, blockOwnerDeletion: false } : reference;
+
 export function planDependent(
   node: GraphNode,
   metadata: ObjectMeta,
@@ -40,7 +43,7 @@ export function planDependent(
     return {
       type: 'delete',
       propagationPolicy: 'Foreground',
-      unblock: circle ? references.map((each) => ({ ...each, blockOwnerDeletion: false })) : undefined,
+      unblock: circle ? references.map(unblocked) : undefined,
     };
   }
   const finalizers = metadata.finalizers ?? [];
