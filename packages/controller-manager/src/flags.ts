@@ -163,6 +163,21 @@ export const controllerManagerFlags = {
     default: String(defaults.nodeEvictionRatePerSecond),
     description: 'Nodes per second that are tainted for eviction while a zone is healthy.',
   },
+  'secondary-node-eviction-rate': {
+    type: 'string',
+    default: String(defaults.secondaryNodeEvictionRatePerSecond),
+    description: 'Nodes per second that are tainted for eviction while a large zone is unhealthy.',
+  },
+  'large-cluster-size-threshold': {
+    type: 'integer',
+    default: defaults.largeClusterSizeThreshold,
+    description: 'Number of nodes above which a zone is large. An unhealthy zone that is not large evicts no pods.',
+  },
+  'unhealthy-zone-threshold': {
+    type: 'string',
+    default: String(defaults.unhealthyZoneThreshold),
+    description: 'Fraction of unready nodes, at least three, at which a zone is unhealthy.',
+  },
   'terminated-pod-gc-threshold': {
     type: 'integer',
     default: defaults.terminatedPodGcThreshold,
@@ -359,6 +374,9 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     nodeMonitorGracePeriodMs: values['node-monitor-grace-period'],
     nodeStartupGracePeriodMs: values['node-startup-grace-period'],
     nodeEvictionRatePerSecond: numberOf(values, 'node-eviction-rate'),
+    secondaryNodeEvictionRatePerSecond: numberOf(values, 'secondary-node-eviction-rate'),
+    largeClusterSizeThreshold: values['large-cluster-size-threshold'],
+    unhealthyZoneThreshold: numberOf(values, 'unhealthy-zone-threshold'),
     terminatedPodGcThreshold: values['terminated-pod-gc-threshold'],
     resourceQuotaSyncPeriodMs: values['resource-quota-sync-period'],
     rootCa: rootCaFile === '' ? undefined : await readTlsFlags(values, { ca: 'root-ca-file' }),
@@ -369,7 +387,14 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
 }
 
 /** @throws UsageError if the value is not a non-negative number. */
-function numberOf(values: Values, flag: 'horizontal-pod-autoscaler-tolerance' | 'node-eviction-rate'): number {
+function numberOf(
+  values: Values,
+  flag:
+    | 'horizontal-pod-autoscaler-tolerance'
+    | 'node-eviction-rate'
+    | 'secondary-node-eviction-rate'
+    | 'unhealthy-zone-threshold',
+): number {
   const number = values[flag].trim() === '' ? Number.NaN : Number(values[flag]);
   if (!(number >= 0)) throw new UsageError(`invalid argument for "--${flag}" flag: must be a number`);
   return number;

@@ -64,6 +64,9 @@ export interface ControllerManagerOptions {
   readonly nodeMonitorGracePeriodMs: number;
   readonly nodeStartupGracePeriodMs: number;
   readonly nodeEvictionRatePerSecond: number;
+  readonly secondaryNodeEvictionRatePerSecond: number;
+  readonly largeClusterSizeThreshold: number;
+  readonly unhealthyZoneThreshold: number;
   readonly terminatedPodGcThreshold: number;
   readonly resourceQuotaSyncPeriodMs: number;
   /** Its `ca` is published as kube-root-ca.crt in every namespace. Undefined disables publishing. */
@@ -97,6 +100,9 @@ export const defaultOptions: ControllerManagerOptions = {
   nodeMonitorGracePeriodMs: 50_000,
   nodeStartupGracePeriodMs: 60_000,
   nodeEvictionRatePerSecond: 0.1,
+  secondaryNodeEvictionRatePerSecond: 0.01,
+  largeClusterSizeThreshold: 50,
+  unhealthyZoneThreshold: 0.55,
   terminatedPodGcThreshold: 12_500,
   resourceQuotaSyncPeriodMs: 300_000,
   rootCa: undefined,

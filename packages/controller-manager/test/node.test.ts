@@ -1,6 +1,8 @@
 import t from '@naru/testkit/tap';
 import {
+  events,
   findCondition,
+  formatTime,
   leases,
   nodes,
   pods,
@@ -19,6 +21,7 @@ import { planLabels } from '../src/node-lifecycle/plan/labels.ts';
 import { planTaints, tolerationSeconds } from '../src/node-lifecycle/plan/taints.ts';
 import { CidrSet, NodeCidrs } from '../src/node-ipam/plan.ts';
 import { NodeIpamController } from '../src/node-ipam/node-ipam-controller.ts';
+import { defaultOptions } from '../src/options.ts';
 import { planPodGc } from '../src/pod-gc/plan.ts';
 import { ttlSeconds } from '../src/ttl/plan.ts';
 import { TtlController } from '../src/ttl/ttl-controller.ts';
@@ -55,6 +58,8 @@ await t.test('a node without heartbeats becomes Unknown after the grace period',
   const health = observeHealth(undefined, ready, 't1', 1000);
   t.equal(observeHealth(health, ready, 't1', 5000), health, 'no heartbeat leaves the health record unchanged');
   t.same(observeHealth(health, ready, 't2', 5000).probedMs, 5000, 'the Lease was renewed');
+  const conditions = [...(ready.status?.conditions ?? []), { type: 'Other', status: 'False', lastHeartbeatTime: now }];
+  t.equal(observeHealth(health, { ...ready, status: { conditions } }, 't1', 5000), health, 'another agent reports');
   t.equal(planConditions(ready, health, { ...options, nowMs: 51_000 }), undefined);
   const silent = planConditions(ready, health, { ...options, nowMs: 51_001 }) ?? [];
   t.match(findCondition(silent, 'Ready'), {
@@ -130,19 +135,14 @@ await t.test("the node TTL annotation grows with the cluster's size, with hyster
 
 await t.test('tolerations determine how long a pod stays on a tainted node', (t) => {
   const taint: Taint = { key: 'k', value: 'v', effect: 'NoExecute' };
-  t.equal(tolerationSeconds([taint], []), 0);
-  t.equal(tolerationSeconds([taint], [{ operator: 'Exists' }]), undefined);
-  t.equal(
-    tolerationSeconds(
-      [taint],
-      [
-        { operator: 'Exists', tolerationSeconds: 5 },
-        { key: 'k', value: 'v', tolerationSeconds: 3 },
-      ],
-    ),
-    3,
-  );
-  t.equal(tolerationSeconds([{ ...taint, effect: 'NoSchedule' }], []), undefined);
+  const forever = { operator: 'Exists' };
+  const lasting = (seconds: number) => ({ key: 'k', value: 'v', tolerationSeconds: seconds });
+  t.equal(tolerationSeconds([taint], []), undefined);
+  t.equal(tolerationSeconds([taint], [lasting(-1)]), 0);
+  t.equal(tolerationSeconds([taint], [lasting(5), lasting(3)]), 5, 'the first match counts');
+  t.equal(tolerationSeconds([taint], [forever, lasting(3)]), Infinity);
+  t.equal(tolerationSeconds([taint, { ...taint, key: 'other' }], [lasting(3), forever]), 3);
+  t.equal(tolerationSeconds([{ ...taint, effect: 'NoSchedule' }], []), Infinity);
   t.end();
 });
 
@@ -151,12 +151,19 @@ await t.test('the eviction rate is reduced in unhealthy zones', (t) => {
     ...Array.from({ length: ready }, (_, i) => node(`${name}${i}`, 'True', { zone: name })),
     ...Array.from({ length: broken }, (_, i) => node(`${name}-${i}`, 'Unknown', { zone: name })),
   ];
-  const rates = (...nodes: Node[][]): number[] => [...planEvictionRates(nodes.flat(), 0.1).values()];
+  const rates = (...nodes: Node[][]): number[] => [...planEvictionRates(nodes.flat(), defaultOptions).values()];
   t.same(rates(zone('a', 1, 1), zone('b', 1, 0)), [0.1, 0.1]);
   t.same(rates(zone('a', 0, 2), zone('b', 1, 0)), [0.1, 0.1], 'a fully unhealthy zone, while others are healthy');
   t.same(rates(zone('a', 2, 4), zone('b', 1, 0)), [0, 0.1], 'most of a small zone');
   t.same(rates(zone('a', 30, 60), zone('b', 1, 0)), [0.01, 0.1], 'most of a large zone');
   t.same(rates(zone('a', 0, 2), zone('b', 0, 1)), [0, 0], 'evictions stop if all zones are unhealthy');
+  const labelled = (label: string, nodes: Node[]): Node[] =>
+    nodes.map((each) => ({ ...each, metadata: { labels: { ...each.metadata.labels, [label]: 'x' } } }));
+  const excluded = (nodes: Node[]): Node[] => labelled('node.kubernetes.io/exclude-disruption', nodes);
+  t.same(rates(excluded(zone('a', 1, 0)), zone('a', 0, 2)), [0], 'only an excluded node is ready');
+  t.same(rates(excluded(zone('a', 0, 4)), zone('a', 1, 0)), [0.1], 'only excluded nodes have failed');
+  const betaZone = 'failure-domain.beta.kubernetes.io/zone';
+  t.same(rates(labelled(betaZone, [...zone('a', 0, 3), ...zone('b', 1, 0)])), [0], 'the beta label takes precedence');
   t.end();
 });
 
@@ -222,6 +229,8 @@ await t.test('pod GC selects terminated, orphaned and stuck terminating pods', (
   t.same(plan(3), always);
   t.same(plan(1), { ...always, evicted: 'terminated', old: 'terminated' });
   t.same(plan(0), always, 'no threshold');
+  const twins = ['b', 'a'].map((name) => ended(name, now));
+  t.match(planPodGc(twins, byName, 1), [{ pod: { metadata: { name: 'a' } } }], 'the name breaks a tie');
   t.end();
 });
 
@@ -298,6 +307,117 @@ await t.test('a failed node becomes Unknown and tainted, its pods are evicted, a
   });
   await settle();
   t.equal(((await get('n2')).spec?.taints ?? []).length, 0);
+});
+
+await t.test(
+  'pods become unready when their node is unreachable, but not when its kubelet reports NotReady',
+  async (t) => {
+    await using running = await Running.start((context) => [new NodeLifecycleController(context)]);
+    const { client, clock, server } = running;
+    const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+    const metadata = { finalizers: ['example.com/hold'] };
+    for (const name of ['denied', 'runs', 'stops']) await client.create(pods, pod(name, 'n', { metadata, status }));
+    await client.delete(pods, 'stops', { namespace: 'default' });
+    await settle();
+    await client.create(nodes, { ...node('n', 'False'), metadata: { name: 'n', ...metadata } });
+    const readiness = async (): Promise<unknown[]> =>
+      (await running.pods()).map((each) => findCondition(each.status?.conditions, 'Ready')?.status);
+    await clock.advance(10_000);
+    t.same(await readiness(), ['True', 'True', 'True']);
+    server.reactor = ({ method, path }, response) =>
+      method === 'PATCH' && path.includes('/pods/denied') && response.writeHead(403).end().writableEnded;
+    await client.delete(nodes, 'n');
+    await clock.advance(50_000);
+    t.same(await readiness(), ['True', 'False', 'False'], 'also if the node or the pod is terminating');
+  },
+);
+
+await t.test('nodes are tainted at the eviction rate, in the order of their failures', async (t) => {
+  await using running = await Running.start((context) => [new NodeLifecycleController(context)], {
+    nodeEvictionRatePerSecond: 1,
+    unhealthyZoneThreshold: 0.9,
+  });
+  const { client, clock } = running;
+  await client.create(nodes, node('ready', 'True'));
+  for (const minute of [3, 2, 1]) {
+    const conditions = [{ type: 'Ready', status: 'False', lastTransitionTime: `2026-01-01T00:0${minute}:00Z` }];
+    await client.create(nodes, { ...node(`n${minute}`), status: { conditions } });
+  }
+  const tainted = async (afterMs: number): Promise<string[]> => {
+    await clock.advance(afterMs);
+    const { items } = await listAll(client, nodes);
+    const evicting = items.filter(({ spec }) => spec?.taints?.some(({ effect }) => effect === 'NoExecute'));
+    return evicting.map(({ metadata }) => metadata.name).sort();
+  };
+  await settle();
+  t.same([await tainted(5500), await tainted(1000), await tainted(1000)], [['n1'], ['n1', 'n2'], ['n1', 'n2', 'n3']]);
+});
+
+await t.test("the startup grace period counts from a node's creation, also for a new leader", async (t) => {
+  await using running = await Running.start((context) => [new NodeLifecycleController(context)]);
+  const { client, clock, server } = running;
+  server.holdWatches();
+  await client.create(nodes, node('silent'));
+  await clock.advance(40_000);
+  server.releaseWatches();
+  await clock.advance(30_000);
+  t.equal(findCondition((await client.get(nodes, 'silent')).status?.conditions, 'Ready')?.status, 'Unknown');
+});
+
+await t.test('after a full disruption, nodes get a new grace period', async (t) => {
+  await using running = await Running.start((context) => [new NodeLifecycleController(context)]);
+  const { client, clock } = running;
+  await client.create(nodes, node('late', 'False'));
+  await clock.advance(40_000);
+  await client.create(nodes, node('back', 'True'));
+  await clock.advance(40_000);
+  t.equal(findCondition((await client.get(nodes, 'late')).status?.conditions, 'Ready')?.status, 'False');
+});
+
+await t.test('a scheduled taint eviction', async (t) => {
+  const taint = (key: string): Taint => ({ key, effect: 'NoExecute' });
+  const tolerations = Object.entries({ short: 10, usual: 60, long: 600 }).map(([key, seconds]) => ({
+    key,
+    tolerationSeconds: seconds,
+  }));
+  const retaint =
+    (...keys: string[]) =>
+    async ({ client }: Running) =>
+      await client.patch(nodes, 'n', 'merge', { spec: { taints: keys.map(taint) } });
+  const cases: [string, (running: Running) => Promise<unknown>, number | undefined, string[]][] = [
+    ['is not delayed by a longer toleration', retaint('long'), 60, ['Marking']],
+    ['is not advanced by a shorter toleration', retaint('short'), 60, ['Marking']],
+    ['gives way to an untolerated taint', retaint('usual', 'other'), 30, ['Cancelling', 'Marking']],
+    ['ends with its taint', retaint(), undefined, ['Cancelling']],
+    ['outlives its node', async ({ client }) => await client.delete(nodes, 'n'), 60, ['Marking']],
+    [
+      'also marks a terminating pod',
+      async ({ client }) => await client.delete(pods, 'p', { namespace: 'default' }),
+      60,
+      ['Marking'],
+    ],
+  ];
+  for (const [name, change, evictedAfter, actions] of cases)
+    await t.test(name, async (t) => {
+      await using running = await Running.start((context) => [new TaintEvictionController(context)]);
+      const { client, clock } = running;
+      const startMs = clock.now();
+      await client.create(nodes, node('n', 'True', { taints: [taint('usual')] }));
+      const held = pod('p', 'n', { metadata: { finalizers: ['example.com/hold'] } });
+      await client.create(pods, { ...held, spec: { nodeName: 'n', containers: [], tolerations } });
+      await settle();
+      await clock.advance(30_000);
+      await change(running);
+      await settle();
+      await clock.advance(60_000);
+      const [evicted] = await running.pods();
+      t.equal(
+        findCondition(evicted?.status?.conditions, 'DisruptionTarget')?.lastTransitionTime,
+        evictedAfter === undefined ? undefined : formatTime(startMs + evictedAfter * 1000),
+      );
+      const { items } = await listAll(client, events);
+      t.same(items.map(({ message = '' }) => message.split(' ')[0] ?? '').sort(), actions);
+    });
 });
 
 await t.test('a node stays Ready if it sends heartbeats while the Lease watch is stalled', async (t) => {

@@ -76,3 +76,18 @@ for (const [server, answer] of [
     for (let i = 0; i < 35; i++) await running.clock.advance(PERIOD_MS);
     t.strictSame([await namesOf(running), requests], [['done'], 2]);
   });
+
+await t.test('pod GC fails and deletes the pods of a deleted node, although one deletion is denied', async (t) => {
+  await using running = await start(() => [403, 'forbidden']);
+  const { client, clock, server } = running;
+  server.reactor = ({ method, path }, response) =>
+    method === 'DELETE' && path.endsWith('/denied') && response.writeHead(403).end().writableEnded;
+  for (const name of ['denied', 'other']) await addPod(running, name, 'Running');
+  await client.patch(pods, 'denied', 'merge', { metadata: { generation: 1 } }, { namespace: 'default' });
+  await client.delete(nodes, 'a');
+  await clock.advance(4 * PERIOD_MS);
+  const conditions = [{ type: 'DisruptionTarget', reason: 'DeletionByPodGC' }, { type: 'Ready' }];
+  t.match(await running.pods(), [
+    { metadata: { name: 'denied' }, status: { phase: 'Failed', observedGeneration: 1, conditions } },
+  ]);
+});

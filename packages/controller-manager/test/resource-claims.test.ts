@@ -197,29 +197,38 @@ await t.test('a reservation is kept for a pod that the cache lacks, until the se
   t.same((await claimsOf(running))[0]?.status, {});
 });
 
-await t.test("a device's NoExecute taint evicts its pods when their toleration expires", async (t) => {
-  await using running = await Running.start((context) => [new DeviceTaintEvictionController(context)]);
-  const { client, clock } = running;
-  const user = await client.create(pods, pod('user', { ...sharing, ...onNode }), { namespace });
-  const tolerations = [{ key: 'broken', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 60 }];
-  const results = allocation.devices.results.map((each) => ({ ...each, tolerations }));
-  const status = { allocation: { devices: { results } }, reservedFor: [consumer(user)] };
-  await client.create(resourceClaims, claim(status), { namespace });
-  const taints = [{ key: 'broken', effect: 'NoExecute', timeAdded: formatTime(clock.now()) }];
-  await client.create(resourceSlices, {
-    apiVersion,
-    kind: 'ResourceSlice',
-    metadata: { name: 'slice' },
-    spec: {
-      driver: 'a.test',
-      pool: { name: 'p', generation: 1, resourceSliceCount: 1 },
-      devices: [{ name: 'd', taints }],
-    },
+for (const [outcome, limits, left] of [
+  ['evicts its pods when their shortest toleration expires', [600, 60], 0],
+  ['spares its pods if any toleration has no limit', [60, undefined], 1],
+] as const)
+  await t.test(`a device's NoExecute taint ${outcome}`, async (t) => {
+    await using running = await Running.start((context) => [new DeviceTaintEvictionController(context)]);
+    const { client, clock } = running;
+    const user = await client.create(pods, pod('user', { ...sharing, ...onNode }), { namespace });
+    const tolerations = limits.map((seconds) => ({
+      key: 'broken',
+      operator: 'Exists',
+      effect: 'NoExecute',
+      ...(seconds === undefined ? {} : { tolerationSeconds: seconds }),
+    }));
+    const results = allocation.devices.results.map((each) => ({ ...each, tolerations }));
+    const status = { allocation: { devices: { results } }, reservedFor: [consumer(user)] };
+    await client.create(resourceClaims, claim(status), { namespace });
+    const taints = [{ key: 'broken', effect: 'NoExecute', timeAdded: formatTime(clock.now()) }];
+    await client.create(resourceSlices, {
+      apiVersion,
+      kind: 'ResourceSlice',
+      metadata: { name: 'slice' },
+      spec: {
+        driver: 'a.test',
+        pool: { name: 'p', generation: 1, resourceSliceCount: 1 },
+        devices: [{ name: 'd', taints }],
+      },
+    });
+    const remaining = async () =>
+      (await client.list(pods)).items.filter(({ metadata }) => !metadata.deletionTimestamp).length;
+    await clock.advance(58_000);
+    t.equal(await remaining(), 1);
+    await clock.advance(2000);
+    t.equal(await remaining(), left);
   });
-  const remaining = async () =>
-    (await client.list(pods)).items.filter(({ metadata }) => !metadata.deletionTimestamp).length;
-  await clock.advance(58_000);
-  t.equal(await remaining(), 1);
-  await clock.advance(2000);
-  t.equal(await remaining(), 0);
-});

@@ -4,6 +4,7 @@ import {
   isNotFound,
   leases,
   nodes,
+  parseTime,
   pods,
   type Lease,
   type Node,
@@ -14,19 +15,20 @@ import { listAll, unlessGone, type EventRecorder, type Informer } from '@naru/cl
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { NODE_WORKERS } from '../node-patcher.ts';
-import { isPodReady } from '../pod/plan/pod-state.ts';
-import { isFullyDisrupted, observeHealth, planConditions, planEvictionRates, zoneOf, type NodeHealth } from './plan.ts';
+import {
+  isFullyDisrupted,
+  observeHealth,
+  planConditions,
+  planEvictionRates,
+  readyOf,
+  zoneOf,
+  type NodeHealth,
+} from './plan.ts';
 import { planLabels } from './plan/labels.ts';
 import { evictionTaintKey, isManagedEvictionTaint, planTaints } from './plan/taints.ts';
 
 const LEASE_NAMESPACE = 'kube-node-lease';
 const BY_NODE = 'node';
-
-/** A token bucket with a burst of 1 that limits a zone's eviction rate. */
-interface Bucket {
-  readonly tokens: number;
-  readonly atMs: number;
-}
 
 /** Detects nodes that miss their heartbeats, and taints nodes according to their conditions. */
 export class NodeLifecycleController extends KeyedLoop {
@@ -37,7 +39,8 @@ export class NodeLifecycleController extends KeyedLoop {
   readonly #health = new Map<string, NodeHealth>();
   /** Lease renew times read directly from the API server, by node name. */
   readonly #renewTimes = new Map<string, string>();
-  readonly #buckets = new Map<string, Bucket>();
+  /** When each zone last admitted a node for eviction, in monotonic time. */
+  readonly #lastEvictionMs = new Map<string, number>();
   /** Nodes that passed the eviction rate limiter and have not been ready since. */
   readonly #evict = new Set<string>();
   /** Whether no node was ready at the last poll. */
@@ -97,7 +100,12 @@ export class NodeLifecycleController extends KeyedLoop {
     const cached = this.#leases.get(LEASE_NAMESPACE, name)?.spec?.renewTime ?? '';
     const fetched = this.#renewTimes.get(name) ?? '';
     const renewTime = fetched > cached ? fetched : cached;
-    this.#health.set(name, observeHealth(this.#health.get(name), node, renewTime, this.context.clock.monotonic()));
+    const { clock } = this.context;
+    const old = this.#health.get(name);
+    // A node that has never reported has been silent since its creation.
+    const isSilent = old === undefined && renewTime === '' && readyOf(node) === undefined;
+    const silentMs = isSilent ? Math.max(0, clock.now() - parseTime(node.metadata.creationTimestamp)) || 0 : 0;
+    this.#health.set(name, observeHealth(old, node, renewTime, clock.monotonic() - silentMs));
   }
 
   /** Polls node health, because a missed heartbeat produces no watch event. */
@@ -113,8 +121,10 @@ export class NodeLifecycleController extends KeyedLoop {
           if (!signal.aborted) logger.warn({ err: error, node: node.metadata.name }, 'failed to update node health');
         }
       }
-      this.#clearForEviction();
-      await clock.sleep(options.nodeMonitorPeriodMs, { signal, kind: 'periodic' }).catch(() => {});
+      // The eviction rate can exceed one node per poll.
+      const waitMs = this.#clearForEviction();
+      if (waitMs < options.nodeMonitorPeriodMs) await clock.sleep(waitMs, { signal }).catch(() => {});
+      else await clock.sleep(options.nodeMonitorPeriodMs, { signal, kind: 'periodic' }).catch(() => {});
     }
   }
 
@@ -123,7 +133,7 @@ export class NodeLifecycleController extends KeyedLoop {
     const name = node.metadata.name;
     this.#observe(node);
     const health = this.#health.get(name);
-    if (health === undefined || node.metadata.deletionTimestamp !== undefined) return;
+    if (health === undefined) return;
     const conditions = planConditions(node, health, {
       graceMs: options.nodeMonitorGracePeriodMs,
       startupGraceMs: options.nodeStartupGracePeriodMs,
@@ -131,15 +141,12 @@ export class NodeLifecycleController extends KeyedLoop {
       now: formatTime(clock.now()),
     });
     if (conditions === undefined) return;
-    const wasReady = findCondition(node.status?.conditions, 'Ready')?.status === 'True';
-    if (wasReady) {
-      await fetchLeases();
-      this.#observe(node);
-      if (this.#health.get(name) !== health) return;
-    }
+    await fetchLeases();
+    this.#observe(node);
+    if (this.#health.get(name) !== health) return;
     const status = { ...node.status, conditions: [...conditions] };
     await client.update(nodes, { ...node, status }, { subresource: 'status', signal });
-    if (!wasReady) return;
+    if (readyOf(node)?.status !== 'True') return;
     const message = `Node ${name} status is now: NodeNotReady`;
     this.#recorder.event(node, { type: 'Normal', reason: 'NodeNotReady', message });
   }
@@ -150,39 +157,61 @@ export class NodeLifecycleController extends KeyedLoop {
     for (const { metadata, spec } of items) this.#renewTimes.set(metadata.name, spec?.renewTime ?? '');
   }
 
-  /** Admits unready nodes for NoExecute tainting, as far as each zone's eviction rate allows. A full disruption undoes this. */
-  #clearForEviction(): void {
+  /**
+   * Admits unready nodes for NoExecute tainting, oldest failure first, as far as each zone's eviction rate allows. A full disruption
+   * undoes this. Returns the time until the next node is due.
+   */
+  #clearForEviction(): number {
     const nowMs = this.context.clock.monotonic();
     const all = this.#nodes.list();
+    const wasFullyDisrupted = this.#isFullyDisrupted;
     this.#isFullyDisrupted = isFullyDisrupted(all);
+    // After a partition, every node gets a whole grace period to report again.
+    if (wasFullyDisrupted && !this.#isFullyDisrupted)
+      for (const [name, health] of this.#health) this.#health.set(name, { ...health, probedMs: nowMs });
     if (this.#isFullyDisrupted) {
       this.#evict.clear();
       for (const { metadata, spec } of all)
         if (spec?.taints?.some(isManagedEvictionTaint) === true) this.queue.add(metadata.name);
     }
-    const rates = planEvictionRates(all, this.context.options.nodeEvictionRatePerSecond);
-    for (const node of all) {
-      const name = node.metadata.name;
-      if (evictionTaintKey(node) === undefined || this.#evict.has(name)) continue;
-      if (node.spec?.taints?.some(isManagedEvictionTaint) === true) continue;
+    const rates = planEvictionRates(all, this.context.options);
+    const waiting = all
+      .filter((node) => evictionTaintKey(node) !== undefined && !this.#evict.has(node.metadata.name))
+      .filter(({ spec }) => spec?.taints?.some(isManagedEvictionTaint) !== true)
+      .toSorted((a, b) => parseTime(readyOf(a)?.lastTransitionTime) - parseTime(readyOf(b)?.lastTransitionTime));
+    let waitMs = Infinity;
+    for (const node of waiting) {
       const zone = zoneOf(node);
       const rate = rates.get(zone) ?? 0;
-      const bucket = this.#buckets.get(zone) ?? { tokens: 1, atMs: nowMs };
-      const tokens = Math.min(1, bucket.tokens + ((nowMs - bucket.atMs) / 1000) * rate);
-      const granted = rate > 0 && tokens >= 1;
-      this.#buckets.set(zone, { tokens: granted ? tokens - 1 : tokens, atMs: nowMs });
-      if (!granted) continue;
-      this.#evict.add(name);
-      this.queue.add(name);
+      if (rate === 0) continue;
+      const leftMs = (this.#lastEvictionMs.get(zone) ?? -Infinity) + 1000 / rate - nowMs;
+      if (leftMs > 0) {
+        waitMs = Math.min(waitMs, Math.ceil(leftMs));
+        continue;
+      }
+      this.#lastEvictionMs.set(zone, nowMs);
+      this.#evict.add(node.metadata.name);
+      this.queue.add(node.metadata.name);
     }
+    return waitMs;
   }
 
   protected async reconcile(name: string, signal: AbortSignal): Promise<void> {
-    const { clock, nodePatcher } = this.context;
     const node = this.#nodes.get('', name);
     if (node === undefined) return;
-    const ready = findCondition(node.status?.conditions, 'Ready')?.status;
+    const ready = readyOf(node)?.status;
     if (ready === 'True') this.#evict.delete(name);
+    try {
+      await this.#patchNode(node, signal);
+    } finally {
+      // A kubelet that reports NotReady, for example while its runtime restarts, still reports its pods' readiness.
+      if (ready === 'Unknown') await this.#markPodsNotReady(name, signal);
+    }
+  }
+
+  async #patchNode(node: Stored<Node>, signal: AbortSignal): Promise<void> {
+    const { clock, nodePatcher } = this.context;
+    const { name } = node.metadata;
     const taints = planTaints(node, {
       evict: this.#evict.has(name),
       isFullyDisrupted: this.#isFullyDisrupted,
@@ -199,24 +228,26 @@ export class NodeLifecycleController extends KeyedLoop {
       };
       await unlessGone(nodePatcher.patch(name, patch, signal));
     }
-    if (ready !== undefined && ready !== 'True') await this.#markPodsNotReady(name, signal);
   }
 
-  /** Sets Ready=False on the node's pods, which its kubelet may be unable to do, so that Services stop routing to them. */
+  /** Sets Ready=False on the node's pods, which its kubelet cannot do, so that Services stop routing to them. */
   async #markPodsNotReady(node: string, signal: AbortSignal): Promise<void> {
     const { clock, client } = this.context;
+    const errors: unknown[] = [];
     for (const pod of this.#pods.byIndex(BY_NODE, node)) {
-      if (!isPodReady(pod) || pod.metadata.deletionTimestamp !== undefined) continue;
+      if ((findCondition(pod.status?.conditions, 'Ready')?.status ?? 'False') === 'False') continue;
       const { name, namespace, uid } = pod.metadata;
       const condition = { type: 'Ready', status: 'False', lastTransitionTime: formatTime(clock.now()) };
       const patch = { metadata: { uid }, status: { conditions: [condition] } };
       try {
         await client.patch(pods, name, 'strategic', patch, { namespace, subresource: 'status', signal });
       } catch (error) {
-        if (!isNotFound(error)) throw error;
+        signal.throwIfAborted();
+        if (!isNotFound(error)) errors.push(error);
         continue;
       }
       this.#recorder.event(pod, { type: 'Warning', reason: 'NodeNotReady', message: 'Node is not ready' });
     }
+    if (errors.length > 0) throw errors[0];
   }
 }

@@ -9,15 +9,19 @@ export interface NodeHealth {
   readonly probedMs: number;
 }
 
-/** Updates a node's health. `probedMs` advances only when the status heartbeat or the Lease's renew time changes. */
+export const readyOf = ({ status }: Node): NodeCondition | undefined => findCondition(status?.conditions, 'Ready');
+
+/**
+ * Updates a node's health. `probedMs` advances only when the Ready condition's heartbeat or the Lease's renew time changes. Other
+ * conditions do not count, because agents such as node-problem-detector keep reporting after the kubelet has died.
+ */
 export function observeHealth(
   old: NodeHealth | undefined,
   node: Node,
   renewTime: string | undefined,
   nowMs: number,
 ): NodeHealth {
-  const beats = (node.status?.conditions ?? []).map(({ lastHeartbeatTime }) => lastHeartbeatTime ?? '').sort();
-  const heartbeat = `${beats.at(-1) ?? ''} ${renewTime ?? ''}`;
+  const heartbeat = `${readyOf(node)?.lastHeartbeatTime ?? ''} ${renewTime ?? ''}`;
   return old !== undefined && old.heartbeat === heartbeat ? old : { heartbeat, probedMs: nowMs };
 }
 
@@ -31,8 +35,9 @@ export function planConditions(
   options: { readonly graceMs: number; readonly startupGraceMs: number; readonly nowMs: number; readonly now: string },
 ): readonly NodeCondition[] | undefined {
   const present = node.status?.conditions ?? [];
-  const graceMs = findCondition(present, 'Ready') === undefined ? options.startupGraceMs : options.graceMs;
-  if (options.nowMs - health.probedMs <= graceMs) return undefined;
+  const ready = readyOf(node);
+  const graceMs = ready === undefined ? options.startupGraceMs : options.graceMs;
+  if (ready?.status === 'Unknown' || options.nowMs - health.probedMs <= graceMs) return undefined;
   const known = new Set(present.map(({ type }) => type));
   const next: NodeCondition[] = present.map((condition) =>
     (kubeletConditions as readonly string[]).includes(condition.type) && condition.status !== 'Unknown'
@@ -56,47 +61,50 @@ export function planConditions(
         ...(creationTimestamp === undefined ? {} : { lastHeartbeatTime: creationTimestamp }),
         lastTransitionTime: options.now,
       });
-  const changed = next.length !== present.length || next.some((condition, i) => condition !== present[i]);
-  return changed ? next : undefined;
+  return next;
 }
 
-type ZoneState = 'Initial' | 'Normal' | 'PartialDisruption' | 'FullDisruption';
+interface EvictionLimits {
+  /** In nodes per second and zone. */
+  readonly nodeEvictionRatePerSecond: number;
+  /** The rate of a partially disrupted zone that has more than `largeClusterSizeThreshold` nodes. A smaller one evicts nothing. */
+  readonly secondaryNodeEvictionRatePerSecond: number;
+  readonly largeClusterSizeThreshold: number;
+  /** The fraction of unready nodes at which a zone is partially disrupted. */
+  readonly unhealthyZoneThreshold: number;
+}
 
-/** Fraction of unready nodes at which a zone counts as partially disrupted (upstream's default). */
-const UNHEALTHY_ZONE_THRESHOLD = 0.55;
-/**
- * A partially disrupted zone is evicted at the secondary rate if it is larger than this, else not at all (upstream's defaults).
- */
-const LARGE_CLUSTER_SIZE = 50;
-const SECONDARY_EVICTION_RATE = 0.01;
+/** Nodes with this label do not count for the state of their zone. Their pods are still evicted. */
+const EXCLUDE_DISRUPTION_LABEL = 'node.kubernetes.io/exclude-disruption';
 
-export function zoneOf({ metadata }: Node): string {
-  const { labels } = metadata;
-  const region = labels?.[wellKnownLabels.region] ?? '';
-  const zone = labels?.[wellKnownLabels.zone] ?? '';
+export function zoneOf({ metadata: { labels = {} } }: Node): string {
+  const region = labels[wellKnownLabels.betaRegion] ?? labels[wellKnownLabels.region] ?? '';
+  const zone = labels[wellKnownLabels.betaZone] ?? labels[wellKnownLabels.zone] ?? '';
   return region === '' && zone === '' ? '' : `${region}:\0:${zone}`;
 }
 
-function zoneState(nodes: readonly Node[]): ZoneState {
-  const notReady = nodes.filter(({ status }) => findCondition(status?.conditions, 'Ready')?.status !== 'True').length;
-  if (notReady > 0 && notReady === nodes.length) return 'FullDisruption';
-  if (notReady > 2 && notReady / nodes.length >= UNHEALTHY_ZONE_THRESHOLD) return 'PartialDisruption';
-  return 'Normal';
+function countNodes(nodes: readonly Node[]): { readonly size: number; readonly notReady: number } {
+  const counted = nodes.filter(({ metadata }) => metadata.labels?.[EXCLUDE_DISRUPTION_LABEL] === undefined);
+  return { size: counted.length, notReady: counted.filter((node) => readyOf(node)?.status !== 'True').length };
 }
 
 /** Whether no node is ready. A partitioned control plane is then more likely than the failure of every node. */
-export const isFullyDisrupted = (nodes: readonly Node[]): boolean => zoneState(nodes) === 'FullDisruption';
+export function isFullyDisrupted(nodes: readonly Node[]): boolean {
+  const { size, notReady } = countNodes(nodes);
+  return size > 0 && notReady === size;
+}
+
+function evictionRateOf(zone: readonly Node[], limits: EvictionLimits): number {
+  const { size, notReady } = countNodes(zone);
+  const isPartiallyDisrupted = notReady > 2 && notReady < size && notReady / size >= limits.unhealthyZoneThreshold;
+  if (!isPartiallyDisrupted) return limits.nodeEvictionRatePerSecond;
+  return size > limits.largeClusterSizeThreshold ? limits.secondaryNodeEvictionRatePerSecond : 0;
+}
 
 /** The eviction rate of each zone, in nodes per second. All rates are 0 if the cluster is fully disrupted. */
-export function planEvictionRates(nodes: readonly Node[], rate: number): ReadonlyMap<string, number> {
-  const zones = Map.groupBy(nodes, zoneOf);
-  const states = new Map([...zones].map(([zone, members]) => [zone, zoneState(members)] as const));
-  const all = isFullyDisrupted(nodes);
+export function planEvictionRates(nodes: readonly Node[], limits: EvictionLimits): ReadonlyMap<string, number> {
+  const isStopped = isFullyDisrupted(nodes);
   return new Map(
-    [...zones].map(([zone, members]) => {
-      if (all) return [zone, 0];
-      if (states.get(zone) !== 'PartialDisruption') return [zone, rate];
-      return [zone, members.length > LARGE_CLUSTER_SIZE ? SECONDARY_EVICTION_RATE : 0];
-    }),
+    [...Map.groupBy(nodes, zoneOf)].map(([zone, members]) => [zone, isStopped ? 0 : evictionRateOf(members, limits)]),
   );
 }

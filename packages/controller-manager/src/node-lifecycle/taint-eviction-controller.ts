@@ -3,7 +3,7 @@ import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { evictPod } from './evict-pod.ts';
-import { tolerationSeconds } from './plan/taints.ts';
+import { noExecuteTaints, tolerationSeconds } from './plan/taints.ts';
 
 const BY_NODE = 'node';
 
@@ -12,19 +12,18 @@ export class TaintEvictionController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
   readonly #pods: Informer<Pod>;
   readonly #recorder: EventRecorder;
-  /** Monotonic time at which each pod's toleration period started, by pod UID. */
-  readonly #since = new Map<string, number>();
+  /** When each pod's toleration expires, in monotonic time, by pod UID. As upstream, other tolerationSeconds do not move it. */
+  readonly #deadlines = new Map<string, number>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'noexec_taint_pod', workers: 8 });
     this.#recorder = context.recorder('taint-eviction-controller');
     this.#nodes = context.informers.informer(nodes);
     this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });
-    const { queue } = this;
     this.#nodes.addHandlers({
       added: (node) => this.#nodeChanged(node),
       updated: (node, old) => {
-        if (!equalJson(node.spec?.taints, old.spec?.taints)) this.#nodeChanged(node);
+        if (!equalJson(noExecuteTaints(node.spec?.taints), noExecuteTaints(old.spec?.taints))) this.#nodeChanged(node);
       },
     });
     this.#pods.addHandlers({
@@ -33,9 +32,7 @@ export class TaintEvictionController extends KeyedLoop {
         const moved = pod.spec?.nodeName !== old.spec?.nodeName;
         if (moved || !equalJson(pod.spec?.tolerations, old.spec?.tolerations)) this.#podChanged(pod);
       },
-      deleted: (pod) => {
-        if (this.#since.delete(pod.metadata.uid)) queue.forget(keyOf(pod));
-      },
+      deleted: (pod) => this.#cancel(pod),
     });
   }
 
@@ -45,37 +42,46 @@ export class TaintEvictionController extends KeyedLoop {
 
   #podChanged(pod: Stored<Pod>): void {
     const node = this.#nodes.get('', pod.spec?.nodeName ?? '');
-    const tainted = node?.spec?.taints?.some(({ effect }) => effect === 'NoExecute') === true;
-    if (tainted || this.#since.has(pod.metadata.uid)) this.queue.add(keyOf(pod));
+    if (noExecuteTaints(node?.spec?.taints).length > 0) this.queue.add(keyOf(pod));
   }
 
+  #cancel(pod: Stored<Pod>): void {
+    if (this.#deadlines.delete(pod.metadata.uid)) this.#record(pod, 'Cancelling deletion of');
+  }
+
+  #record(pod: Stored<Pod>, action: string): void {
+    const message = `${action} Pod ${keyOf(pod)}`;
+    this.#recorder.event(pod, { type: 'Normal', reason: 'TaintManagerEviction', message });
+  }
+
+  /** Terminated and terminating pods are evicted too, which gives them the DisruptionTarget condition. */
   protected async reconcile(key: string, signal: AbortSignal): Promise<{ requeueAfterMs?: number }> {
-    const { clock } = this.context;
     const { namespace, name } = splitKey(key);
     const pod = this.#pods.get(namespace, name);
-    const node = this.#nodes.get('', pod?.spec?.nodeName ?? '');
-    if (pod === undefined || node === undefined) return {};
-    const { uid, deletionTimestamp } = pod.metadata;
-    // Terminal pods are evicted too; only pods that are already being deleted are skipped.
-    if (deletionTimestamp !== undefined) return {};
-    const seconds = tolerationSeconds(node.spec?.taints, pod.spec?.tolerations);
-    const since = this.#since.get(uid);
-    if (seconds === undefined) {
-      if (this.#since.delete(uid)) {
-        const message = `Cancelling deletion of Pod ${key}`;
-        this.#recorder.event(pod, { type: 'Normal', reason: 'TaintManagerEviction', message });
-      }
-      return {};
+    if (pod === undefined) return {};
+    const { uid } = pod.metadata;
+    const nowMs = this.context.clock.monotonic();
+    const node = this.#nodes.get('', pod.spec?.nodeName ?? '');
+    // The deletion of a node does not cancel a scheduled eviction.
+    if (node === undefined && !this.#deadlines.has(uid)) return {};
+    const seconds = node === undefined ? 0 : tolerationSeconds(node.spec?.taints, pod.spec?.tolerations);
+    if (seconds === undefined || seconds === Infinity) this.#cancel(pod);
+    if (seconds === Infinity) return {};
+    const deadlineMs = this.#deadlines.get(uid) ?? nowMs + (seconds ?? 0) * 1000;
+    if (deadlineMs > nowMs) {
+      this.#deadlines.set(uid, deadlineMs);
+      return { requeueAfterMs: deadlineMs - nowMs };
     }
-    const nowMs = clock.monotonic();
-    if (since === undefined) this.#since.set(uid, nowMs);
-    const leftMs = (since ?? nowMs) + seconds * 1000 - nowMs;
-    if (leftMs > 0) return { requeueAfterMs: leftMs };
-    const message = `Marking for deletion Pod ${key}`;
-    this.#recorder.event(pod, { type: 'Normal', reason: 'TaintManagerEviction', message });
+    this.#deadlines.delete(uid);
+    this.#record(pod, 'Marking for deletion');
     const cause = { reason: 'DeletionByTaintManager', message: 'Taint manager: deleting due to NoExecute taint' };
-    await evictPod(this.context, pod, cause, signal);
-    this.#since.delete(uid);
+    try {
+      await evictPod(this.context, pod, cause, signal);
+    } catch (error) {
+      // The retry must not start another toleration period.
+      if (this.#pods.get(namespace, name)?.metadata.uid === uid) this.#deadlines.set(uid, deadlineMs);
+      throw error;
+    }
     return {};
   }
 }

@@ -29,7 +29,7 @@ export function planPodGc(
     else if (deleting && isOutOfService(node)) doomed.set(pod, 'out-of-service');
   }
   if (terminatedThreshold > 0) {
-    const terminated = pods.filter((pod) => isPodTerminal(pod) && !doomed.has(pod));
+    const terminated = pods.filter(isPodTerminal);
     const excess = terminated.length - terminatedThreshold;
     if (excess > 0)
       for (const pod of terminated.toSorted(evictedThenOldest).slice(0, excess)) doomed.set(pod, 'terminated');
@@ -62,5 +62,6 @@ function isOutOfService({ spec, status }: Node): boolean {
 function evictedThenOldest(a: Stored<Pod>, b: Stored<Pod>): number {
   const evicted = Number(b.status?.reason === 'Evicted') - Number(a.status?.reason === 'Evicted');
   if (evicted !== 0) return evicted;
-  return parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
+  const age = parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
+  return age || (a.metadata.name < b.metadata.name ? -1 : 1);
 }

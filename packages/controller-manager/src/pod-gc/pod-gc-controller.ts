@@ -1,6 +1,7 @@
-import { formatTime, isNotFound, keyOf, nodes, pods, type Node, type Pod } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { isNotFound, keyOf, nodes, pods, type Node, type Pod } from '@naru/api';
+import type { Informer } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
+import { disruptionTarget } from '../node-lifecycle/evict-pod.ts';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
 import { MemoryBudgetCheck } from './memory-budget-check.ts';
 import { planFullClusterGc, planPodGc, type GcCandidate } from './plan.ts';
@@ -43,13 +44,12 @@ export class PodGcController implements ControlLoop {
     const { clock, logger } = this.#context;
     const hasWork = (): boolean => this.#plan().length > 0;
     while (!signal.aborted) {
-      await clock.sleep(GC_PERIOD_MS, { signal, kind: 'periodic', hasWork }).catch(() => {});
-      if (signal.aborted) return;
       try {
         await this.#collect(signal);
       } catch (error) {
         if (!signal.aborted) logger.warn({ err: error }, 'pod garbage collection failed');
       }
+      await clock.sleep(GC_PERIOD_MS, { signal, kind: 'periodic', hasWork }).catch(() => {});
     }
   }
 
@@ -72,7 +72,7 @@ export class PodGcController implements ControlLoop {
 
   /** The nodes of orphaned pods that have been missing for the quarantine period and that the API server confirms absent. */
   async #missingNodes(doomed: readonly GcCandidate[], signal: AbortSignal): Promise<ReadonlySet<string>> {
-    const { client, clock } = this.#context;
+    const { client, clock, logger } = this.#context;
     const nowMs = clock.monotonic();
     const candidates = new Set(
       doomed.filter(({ reason }) => reason === 'orphaned').map(({ pod }) => pod.spec?.nodeName ?? ''),
@@ -83,35 +83,33 @@ export class PodGcController implements ControlLoop {
       const since = this.#missingSince.get(name) ?? nowMs;
       this.#missingSince.set(name, since);
       if (nowMs - since < QUARANTINE_MS) continue;
-      if ((await unlessGone(client.get(nodes, name, { signal }))) === undefined) missing.add(name);
+      try {
+        await client.get(nodes, name, { signal });
+      } catch (error) {
+        signal.throwIfAborted();
+        if (isNotFound(error)) missing.add(name);
+        else logger.warn({ err: error, node: name }, 'failed to get a node');
+      }
     }
     return missing;
   }
 
+  /** A failure is logged, so that a pod whose deletion a webhook denies does not block the others. */
   async #remove({ pod, reason }: GcCandidate, signal: AbortSignal): Promise<void> {
     const { client, clock, logger } = this.#context;
-    const { name, namespace, uid } = pod.metadata;
+    const { name, namespace, uid, generation } = pod.metadata;
     logger.info({ pod: keyOf(pod), reason }, 'garbage collecting a pod');
     try {
       if (!isPodTerminal(pod)) {
-        const orphaned = reason === 'orphaned';
-        const condition = {
-          type: 'DisruptionTarget',
-          observedGeneration: pod.metadata.generation,
-          status: 'True',
-          reason: 'DeletionByPodGC',
-          message: 'PodGC: node no longer exists',
-          lastTransitionTime: formatTime(clock.now()),
-        };
-        const patch = {
-          metadata: { uid },
-          status: { phase: 'Failed', ...(orphaned ? { conditions: [condition] } : {}) },
-        };
+        const cause = { reason: 'DeletionByPodGC', message: 'PodGC: node no longer exists' };
+        const conditions = reason === 'orphaned' ? [disruptionTarget(pod, cause, clock.now())] : undefined;
+        const patch = { metadata: { uid }, status: { phase: 'Failed', observedGeneration: generation, conditions } };
         await client.patch(pods, name, 'strategic', patch, { namespace, subresource: 'status', signal });
       }
       await client.delete(pods, name, { namespace, signal, body: { gracePeriodSeconds: 0, preconditions: { uid } } });
     } catch (error) {
-      if (!isNotFound(error)) throw error;
+      signal.throwIfAborted();
+      if (!isNotFound(error)) logger.warn({ err: error, pod: keyOf(pod) }, 'failed to garbage collect a pod');
     }
   }
 }

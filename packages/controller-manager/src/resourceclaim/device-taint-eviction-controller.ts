@@ -41,8 +41,11 @@ type Result = Model<'V1DeviceRequestAllocationResult'>;
 type Rule = Stored<DeviceTaintRule>;
 
 /** When the device's toleration of the taint expires; Infinity if it never does. */
-function evictionTimeMs(taint: Model<'V1DeviceTaint'>, { tolerations }: Result): number {
-  const seconds = tolerationSeconds([taint], tolerations) ?? Infinity;
+function evictionTimeMs(taint: Model<'V1DeviceTaint'>, { tolerations = [] }: Result): number {
+  // Unlike for a node's taint, all matching tolerations count: one without a limit, or else the shortest.
+  const limits = tolerations.flatMap((each) => tolerationSeconds([taint], [each]) ?? []);
+  if (limits.includes(Infinity)) return Infinity;
+  const seconds = limits.length === 0 ? 0 : Math.min(...limits);
   return seconds === 0 ? 0 : (Date.parse(taint.timeAdded ?? '') || 0) + seconds * 1000;
 }
 

@@ -60,26 +60,24 @@ export function isManagedEvictionTaint(taint: Taint): boolean {
   return taint.effect === 'NoExecute' && isManaged(taint);
 }
 
+export const noExecuteTaints = (taints: readonly Taint[] = []): readonly Taint[] =>
+  taints.filter(({ effect }) => effect === 'NoExecute');
+
 /**
- * How many seconds a pod may stay on a node with these taints. Returns undefined for no limit, and 0 if a NoExecute taint is not
- * tolerated.
+ * How many seconds a pod may stay on a node with these taints: Infinity for no limit, and undefined if a NoExecute taint is not
+ * tolerated. Only the first toleration that matches a taint counts.
  */
 export function tolerationSeconds(
   taints: readonly Taint[] | undefined,
   tolerations: readonly Toleration[] | undefined,
 ): number | undefined {
-  const evicting = taints?.filter(({ effect }) => effect === 'NoExecute') ?? [];
-  if (evicting.length === 0) return undefined;
-  const secondsOf = (toleration: Toleration): number => toleration.tolerationSeconds ?? Infinity;
-  const shortestOf = tolerationFinder(
-    evicting,
-    tolerations?.toSorted((a, b) => secondsOf(a) - secondsOf(b)),
-  );
+  const evicting = noExecuteTaints(taints);
+  const tolerationOf = tolerationFinder(evicting, tolerations);
   let least = Infinity;
   for (const taint of evicting) {
-    const toleration = shortestOf(taint);
-    if (toleration === undefined) return 0;
-    least = Math.min(least, secondsOf(toleration));
+    const toleration = tolerationOf(taint);
+    if (toleration === undefined) return undefined;
+    least = Math.min(least, toleration.tolerationSeconds ?? Infinity);
   }
-  return least === Infinity ? undefined : Math.max(0, least);
+  return Math.max(0, least);
 }
