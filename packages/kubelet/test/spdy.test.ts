@@ -2,10 +2,11 @@
 import { deepStrictEqual } from 'node:assert';
 import { once } from 'node:events';
 import fc from 'fast-check';
+import { settle } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { propertyRuns } from '@naru/testkit/scale';
 import { SpdyHeaders } from '../src/streaming/spdy-headers.ts';
-import { SpdySession, type SpdyStream } from '../src/streaming/spdy-session.ts';
+import { SpdySession, STREAMS_MAX, type SpdyStream } from '../src/streaming/spdy-session.ts';
 import { SpdyFrames } from './support/spdy-client.ts';
 
 /** long/spdy.test.ts runs more. */
@@ -108,4 +109,46 @@ await t.test('streams arrive whole and in order, however their bytes are fragmen
       run,
     ),
   );
+});
+
+/** How many streams a session accepts, of `count` that have these headers. */
+async function accepted(
+  count: number,
+  headers: Readonly<Record<string, string>>,
+  streamsMax?: number,
+): Promise<number> {
+  const frames = new SpdyFrames();
+  let streams = 0;
+  using session = new SpdySession({ send: () => undefined, onStream: () => streams++, streamsMax });
+  for (let i = 0; i < count; i++) await session.receive(await frames.synStream(2 * i + 1, headers));
+  return streams;
+}
+
+await t.test(
+  'a session holds the streams of hundreds of forwarded connections, but none with long headers',
+  async (t) => {
+    t.equal(await accepted(600, { streamtype: 'data' }), 600);
+    t.equal(await accepted(1, { streamtype: 'x'.repeat(4096) }), 0);
+  },
+);
+
+await t.test('streams beyond the limit are refused', async (t) => {
+  t.equal(await accepted(5, {}, 4), 4);
+});
+
+await t.test('a session stops reading from a peer that leaves its replies unread', async (t) => {
+  const drained = Promise.withResolvers<void>();
+  let replies = 0;
+  const send = async (): Promise<void> => {
+    replies++;
+    await drained.promise;
+  };
+  using session = new SpdySession({ send, onStream: () => undefined });
+  const ping = Buffer.of(0x80, 3, 0, 6, 0, 0, 0, 4, 0, 0, 0, 1);
+  const received = session.receive(Buffer.alloc((STREAMS_MAX + 10) * ping.length, ping));
+  await settle();
+  t.equal(replies, STREAMS_MAX + 1);
+  drained.resolve();
+  await received;
+  t.equal(replies, STREAMS_MAX + 10);
 });

@@ -1,7 +1,7 @@
 // Exec, attach and port-forward through the kubelet API, with real processes.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
@@ -10,13 +10,14 @@ import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { deflateSync } from 'node:zlib';
 import { silentLogger, systemClock } from '@naru/component';
-import { eventually } from '@naru/testkit';
+import { eventually, VirtualClock } from '@naru/testkit';
 import { fastify } from 'fastify';
 import t from '@naru/testkit/tap';
 import { WebSocket } from 'ws';
 import { LoopbackNetwork } from '../src/runtime/process/loopback-network.ts';
 import { ProcessRuntime } from '../src/runtime/process/process-runtime.ts';
 import { TerminalResizer } from '../src/runtime/process/terminal-size.ts';
+import { READ_AHEAD_MS } from '../src/streaming/input-queue.ts';
 import { portForwardTunnel, portsAt, servePortForward } from '../src/streaming/port-forward.ts';
 import { parseSize } from '../src/streaming/remote-command.ts';
 import { selfSignedCertificate } from '../src/server/serving-certificate.ts';
@@ -43,10 +44,11 @@ const runtime = new ProcessRuntime({
 });
 await runtime.start();
 const stop = new AbortController();
+const clock = new VirtualClock();
 const app = fastify({ https: await selfSignedCertificate(dir, { nodeName: 'node-1', nodeIP: '127.0.0.1' }) });
 const find = (namespace: string, name: string) =>
   namespace === 'default' && name === 'pod' ? { uid: 'uid' } : undefined;
-serveStreams(app, { targets: () => new StreamTargets({ runtime, find }), stop: stop.signal });
+serveStreams(app, { targets: () => new StreamTargets({ runtime, find }), clock, stop: stop.signal });
 await app.listen({ host: '127.0.0.1', port: 0 });
 const { port } = app.addresses()[0] as { port: number };
 
@@ -232,6 +234,35 @@ await t.test('exec: stdin larger than the buffers is delivered, and v5 closes it
   await client.closed;
   t.match(statusOf(client), { status: 'Success' });
   t.match(client.text(1), /^[0-9a-f]{32} {2}-\n0\n$/u);
+});
+
+await t.test('exec: a client whose input is not read gets pongs, and its input arrives whole', async (t) => {
+  const gate = join(dir, 'input-gate');
+  const client = await open(
+    execPath(['sh', '-c', `until [ -e ${gate} ]; do sleep 0.02; done; wc -c`], 'input=1&output=1'),
+  );
+  let pongs = 0;
+  client.socket.on('pong', () => pongs++);
+  for (let i = 0; i < 160; i++) client.socket.send(Buffer.alloc(1 + 32_768));
+  client.socket.send(Buffer.of(255, 0));
+  await eventually(async () => {
+    await clock.advance(READ_AHEAD_MS);
+    return pongs >= 2;
+  });
+  writeFileSync(gate, '');
+  await client.closed;
+  t.equal(client.text(1), `${160 * 32_768}\n`);
+});
+
+await t.test('exec: pongs are interleaved with long output, so that a slow reader does not time out', async (t) => {
+  const socket = new WebSocket(`wss://127.0.0.1:${port}${execPath(['head', '-c', '1000000', '/dev/zero'])}`, {
+    rejectUnauthorized: false,
+  });
+  let [sincePong, longest] = [0, 0];
+  socket.on('message', ({ length }: Buffer) => (longest = Math.max(longest, (sincePong += length))));
+  socket.on('pong', () => (sincePong = 0));
+  await once(socket, 'close');
+  t.ok(longest > 0 && longest < 300_000, `${longest} bytes without a pong`);
 });
 
 await t.test('exec: endless output is streamed until the client disconnects', async (t) => {

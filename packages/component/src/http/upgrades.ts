@@ -10,6 +10,12 @@ export const UPGRADE_WAIT_MS = 10_000;
 /** How long a client may take to close a connection whose upgrade was refused. */
 const LINGER_MS = 5000;
 
+/**
+ * How long a client may take to read the end of an upgraded connection's output. Closing the socket sooner would lose it, since the
+ * kernel answers the client's next ping with a reset. It is the default idle timeout of a container runtime's streams.
+ */
+export const STREAM_DRAIN_MS = 4 * 60 * 60_000;
+
 type UpgradeListener = (request: IncomingMessage, socket: Socket, head: Buffer) => void;
 type SocketListener = readonly [event: string, listener: () => void];
 

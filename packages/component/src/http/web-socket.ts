@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { WebSocketServer, type WebSocket } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
 import { listMembers } from './fields.ts';
+import { STREAM_DRAIN_MS } from './upgrades.ts';
 
 /** The size limit of a client's message. kubectl's are 32 KiB. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
@@ -23,6 +24,16 @@ const regularRequest = {
 interface Request {
   readonly method?: string | undefined;
   readonly headers: IncomingHttpHeaders;
+}
+
+/** As upstream, it ends the connection after its close frame, because some clients never answer that. */
+class ServerWebSocket extends WebSocket {
+  transport: Duplex | undefined;
+
+  override close(code?: number, reason?: string | Buffer): void {
+    super.close(code, reason);
+    this.transport?.end();
+  }
 }
 
 export function isWebSocketRequest({ method, headers }: Request): boolean {
@@ -45,16 +56,25 @@ export function handshakeProblem({ headers }: Request): string | undefined {
 /**
  * Answers a request that has no `handshakeProblem`. Errors terminate the WebSocket.
  * @param protocol the subprotocol to confirm, or ''. The result's own `protocol` is always empty.
+ * @param closeTimeout the milliseconds that the client has after `close` to read the remaining messages and disconnect
  * @returns undefined if the client has disconnected
  */
-export function acceptWebSocket({ headers }: Request, socket: Duplex, protocol: string): WebSocket | undefined {
-  const server = new WebSocketServer({
+export function acceptWebSocket(
+  { headers }: Request,
+  socket: Duplex,
+  protocol: string,
+  closeTimeout = STREAM_DRAIN_MS,
+): WebSocket | undefined {
+  const options = {
+    WebSocket: ServerWebSocket,
+    closeTimeout,
     noServer: true,
     clientTracking: false,
     maxPayload: MESSAGE_BYTES_MAX,
     autoPong: false,
     skipUTF8Validation: true,
-  });
+  };
+  const server = new WebSocketServer(options);
   server.once('headers', (lines) => {
     const accept = createHash('sha1').update(`${headers['sec-websocket-key']}${ACCEPT_SUFFIX}`, 'latin1');
     assert(lines.pop()?.startsWith('Sec-WebSocket-Accept:'), 'the last header of the handshake has changed');
@@ -63,6 +83,7 @@ export function acceptWebSocket({ headers }: Request, socket: Duplex, protocol: 
   });
   let accepted: WebSocket | undefined;
   server.handleUpgrade(regularRequest, socket, Buffer.alloc(0), (webSocket) => {
+    webSocket.transport = socket;
     accepted = webSocket.on('error', () => webSocket.terminate());
     answerPings(webSocket);
   });

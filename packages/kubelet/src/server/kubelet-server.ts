@@ -123,7 +123,11 @@ export class KubeletServer implements AsyncDisposable {
       '/containerLogs/:namespace/:pod/:container',
       async (request, reply) => await this.#containerLogs(request, reply),
     );
-    serveStreams(this.#app, { targets: (request) => this.#nodeOf(request).streamTargets, stop: this.#stop.signal });
+    serveStreams(this.#app, {
+      targets: (request) => this.#nodeOf(request).streamTargets,
+      clock: this.#options.clock,
+      stop: this.#stop.signal,
+    });
   }
 
   #serveSummary(): void {

@@ -4,6 +4,7 @@ import type { WebSocket } from 'ws';
 import { channelCodecOf } from './channel-codec.ts';
 import { drained } from './drained.ts';
 import { forwardingError, type PortForwardTarget } from './port-forward.ts';
+import { receiveInOrder } from './receive-in-order.ts';
 
 /** The WebSocket buffer size above which reading from the pod is paused. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
@@ -37,19 +38,11 @@ export function serveChannelPortForward(
     if (--open === 0) socket.close(1000);
   };
   const connections = options.ports.map((port, i) => forward(socket, { ...options, port, channel: 2 * i, onClosed }));
-  let received = Promise.resolve();
   const codec = channelCodecOf(options.protocol);
-  socket.on('message', (data: Buffer) => {
+  receiveInOrder(socket, async (data) => {
     const { channel, payload } = codec.decode(data);
-    const connection = connections[channel / 2];
-    if (connection === undefined || payload.length === 0) return;
-    // Backpressure: pause the client until this message is written.
-    socket.pause();
-    received = received.then(async () => {
-      const target = await connection;
-      if (target?.writable === true && !target.write(payload)) await drained(target);
-      socket.resume();
-    });
+    const target = await connections[channel / 2];
+    if (payload.length > 0 && target?.writable === true && !target.write(payload)) await drained(target);
   });
   socket.once('close', () => {
     for (const each of connections) void each.then((connection) => connection?.destroy());

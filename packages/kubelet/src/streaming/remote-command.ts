@@ -1,9 +1,8 @@
-import type { Writable } from 'node:stream';
 import { newInternalError, StatusError, type Status } from '@naru/api';
-import { messageOf } from '@naru/component';
+import { messageOf, type Clock } from '@naru/component';
 import type { WebSocket } from 'ws';
 import { channelCodecOf, type ChannelCodec } from './channel-codec.ts';
-import { drained } from './drained.ts';
+import { InputQueue, type InputBudget } from './input-queue.ts';
 import type { ExecProcess, TerminalSize } from '../runtime-service.ts';
 
 /** The first byte of each message is its channel. */
@@ -11,6 +10,12 @@ const channels = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 2
 
 /** The WebSocket buffer size above which reading the program's output is paused. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
+
+/**
+ * The output between two unsolicited pongs. client-go gives up after a minute without a pong, and a slow reader can take longer
+ * than that for the buffered output that precedes the answer to its ping.
+ */
+const OUTPUT_BYTES_PER_PONG = 32 * 1024;
 
 export interface RemoteCommandStreams {
   readonly stdin: boolean;
@@ -36,22 +41,34 @@ export interface RemoteCommandConnection {
 /** The destination of a client's stdin and resize messages. */
 export type RemoteCommandInput = Pick<ExecProcess, 'stdin' | 'resize'>;
 
+interface ChannelConnectionOptions {
+  readonly socket: WebSocket;
+  readonly protocol: string;
+  readonly budget: InputBudget;
+  readonly clock: Clock;
+  readonly stop: AbortSignal;
+}
+
 /** An exec or attach connection over WebSocket channels. */
 export class ChannelConnection implements RemoteCommandConnection {
+  readonly #options: ChannelConnectionOptions;
   readonly #socket: WebSocket;
   readonly #codec: ChannelCodec;
   /** Before v4, the error channel carries only the message of a failure, and nothing on success. */
   readonly #hasStatus: boolean;
   readonly #gone = new AbortController();
-  #stdin: Writable | undefined;
+  #stdin: InputQueue | undefined;
+  #bytesSincePong = 0;
   #onResize: ((size: TerminalSize) => void) | undefined;
 
-  constructor(options: { readonly socket: WebSocket; readonly protocol: string; readonly stop: AbortSignal }) {
+  constructor(options: ChannelConnectionOptions) {
     const { socket, protocol, stop } = options;
+    this.#options = options;
     this.#socket = socket;
     this.#codec = channelCodecOf(protocol);
     this.#hasStatus = protocol.startsWith('v');
     const leave = (): void => {
+      this.#stdin?.[Symbol.dispose]();
       this.#gone.abort();
       socket.terminate();
     };
@@ -68,8 +85,8 @@ export class ChannelConnection implements RemoteCommandConnection {
   }
 
   open(input: RemoteCommandInput | undefined, streams: RemoteCommandStreams): void {
-    this.#stdin = streams.stdin ? input?.stdin : undefined;
     if (!streams.stdin) input?.stdin.end();
+    else if (input !== undefined) this.#stdin = new InputQueue({ ...this.#options, stdin: input.stdin });
     this.#onResize = (size) => input?.resize(size);
     this.#socket.on('message', (data) => this.#onMessage(data as Buffer));
     this.#socket.resume();
@@ -83,12 +100,18 @@ export class ChannelConnection implements RemoteCommandConnection {
       const sent = new Promise<void>((resolve) =>
         this.#socket.send(this.#codec.encode(channels[channel], chunk), () => resolve()),
       );
+      this.#bytesSincePong += chunk.length;
+      if (this.#bytesSincePong >= OUTPUT_BYTES_PER_PONG) {
+        this.#bytesSincePong = 0;
+        this.#socket.pong();
+      }
       if (this.#socket.bufferedAmount > UNSENT_BYTES_MAX) await sent;
     }
   }
 
   finish(status: Status): void {
     if (this.signal.aborted) return;
+    this.#stdin?.[Symbol.dispose]();
     // Resume reading, so that the client's close frame is received.
     this.#socket.resume();
     const text = this.#hasStatus ? encodeStatus(status) : (status.message ?? '');
@@ -100,7 +123,7 @@ export class ChannelConnection implements RemoteCommandConnection {
     const { channel, payload } = this.#codec.decode(data);
     switch (channel) {
       case channels.stdin:
-        this.#write(payload);
+        this.#stdin?.write(payload);
         return;
       case channels.resize:
         this.#resize(payload);
@@ -112,15 +135,6 @@ export class ChannelConnection implements RemoteCommandConnection {
       default:
       // Messages on other channels are ignored.
     }
-  }
-
-  #write(payload: Buffer): void {
-    const stdin = this.#stdin;
-    if (stdin === undefined || stdin.writableEnded || stdin.destroyed || payload.length === 0) return;
-    if (stdin.write(payload)) return;
-    this.#socket.pause();
-    const resume = (): void => this.#socket.resume();
-    void drained(stdin).then(resume);
   }
 
   #resize(payload: Buffer): void {

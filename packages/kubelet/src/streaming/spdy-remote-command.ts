@@ -21,10 +21,13 @@ export function openSpdySession(
   options: { readonly head: Buffer; readonly stop: AbortSignal; readonly onStream: (stream: SpdyStream) => void },
 ): SpdySession {
   const { head, stop, onStream } = options;
+  // Shared, since thousands of streams may wait.
+  let whenDrained: Promise<void> | undefined;
   const session = new SpdySession({
     send(bytes) {
       if (socket.destroyed || socket.write(bytes)) return undefined;
-      return drained(socket);
+      whenDrained ??= drained(socket).finally(() => (whenDrained = undefined));
+      return whenDrained;
     },
     onStream,
   });

@@ -11,14 +11,20 @@ const HEADER_BYTES = 8;
 const FRAME_BYTES_MAX = 1024 * 1024;
 /** The limit on a stream's compressed headers. kubectl's are about 100 bytes. */
 const HEADERS_BYTES_MAX = 16 * 1024;
-/** The maximum number of concurrent streams; more are refused. */
-const STREAMS_MAX = 512;
+/** A stream whose decompressed headers are longer is refused, since it would retain them. */
+const HEADERS_LENGTH_MAX = 2048;
+/** The maximum number of concurrent streams; more are refused. A forwarded connection takes two. */
+export const STREAMS_MAX = 2 * 8192;
+/** The replies that may wait for a peer that does not read, before the session stops reading too. */
+const UNSENT_REPLIES_MAX = STREAMS_MAX;
 
 interface SpdySessionOptions {
   /** Sends bytes to the peer. Returns a promise if the caller should wait for the buffer to drain. */
   readonly send: (bytes: Buffer) => Promise<void> | undefined;
   /** Called when the peer opens a stream. */
   readonly onStream: (stream: SpdyStream) => void;
+  /** Default: STREAMS_MAX. */
+  readonly streamsMax?: number | undefined;
 }
 
 /** One bidirectional stream of a SPDY session. */
@@ -115,6 +121,7 @@ export class SpdySession implements Disposable {
   #rest: Buffer = Buffer.alloc(0);
   /** The id of the next stream that this side opens. Client-initiated streams have odd ids. */
   #nextId = 1;
+  #unsentReplies = 0;
 
   constructor(options: SpdySessionOptions) {
     this.#options = options;
@@ -180,7 +187,7 @@ export class SpdySession implements Disposable {
         this.#streams.get(payload.readUInt32BE(0))?.reset();
         return;
       case frameTypes.ping:
-        void this.#options.send(controlFrame(frameTypes.ping, payload));
+        await this.#reply(controlFrame(frameTypes.ping, payload.subarray(0, 4)));
         return;
       default:
       // SETTINGS, WINDOW_UPDATE, GOAWAY and SYN_REPLY frames are ignored.
@@ -193,18 +200,24 @@ export class SpdySession implements Disposable {
     if (block.length > HEADERS_BYTES_MAX) throw new Error(`SPDY: header block too large (${block.length} bytes)`);
     // Decode even if the stream is refused, since header blocks share one zlib stream.
     const headers = await this.#headers.decode(block);
-    const { send, onStream } = this.#options;
-    if (this.#streams.has(id) || this.#streams.size >= STREAMS_MAX) {
+    const { send, onStream, streamsMax = STREAMS_MAX } = this.#options;
+    const isTooLong = [...headers].join().length > HEADERS_LENGTH_MAX;
+    if (this.#streams.has(id) || this.#streams.size >= streamsMax || isTooLong) {
       const status = this.#streams.has(id) ? statuses.protocolError : statuses.refusedStream;
-      void send(controlFrame(frameTypes.rstStream, integers(id, status)));
+      await this.#reply(controlFrame(frameTypes.rstStream, integers(id, status)));
       return;
     }
     const stream = new SpdyStream(id, headers, { send, onClosed: () => this.#streams.delete(id) });
     this.#streams.set(id, stream);
     const reply = await this.#headers.encode(new Map());
-    void send(controlFrame(frameTypes.synReply, Buffer.concat([integers(id), reply])));
+    await this.#reply(controlFrame(frameTypes.synReply, Buffer.concat([integers(id), reply])));
     onStream(stream);
     if (isLast) await stream.receive(Buffer.alloc(0), true, this.#disconnected.signal);
+  }
+
+  async #reply(frame: Buffer): Promise<void> {
+    const sent = this.#options.send(frame)?.finally(() => this.#unsentReplies--);
+    if (sent !== undefined && ++this.#unsentReplies > UNSENT_REPLIES_MAX) await sent;
   }
 }
 

@@ -2,12 +2,14 @@ import type { IncomingMessage } from 'node:http';
 import { Readable, type Duplex } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { Socket } from 'node:net';
-import { onUpgrade, upgradeResponse } from '@naru/component';
+import { onUpgrade, realTime, upgradeResponse, type Clock } from '@naru/component';
 import { acceptWebSocket, handshakeProblem, isWebSocketRequest, offeredProtocols } from '@naru/component/web-socket';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { WebSocket } from 'ws';
 import { channelProtocols, CLOSING_PROTOCOL } from './channel-codec.ts';
 import { portsOf, serveChannelPortForward } from './channel-port-forward.ts';
+import { QUEUED_BYTES_MAX } from './input-queue.ts';
+import { receiveInOrder } from './receive-in-order.ts';
 import { ChannelConnection, exitStatus, failureStatus, successStatus } from './remote-command.ts';
 import type { RemoteCommandConnection, RemoteCommandStreams } from './remote-command.ts';
 import {
@@ -29,6 +31,7 @@ const KEEP_ALIVE_MS = 30_000;
 
 interface StreamingOptions {
   readonly targets: (request: IncomingMessage) => StreamTargets;
+  readonly clock: Clock;
   readonly stop: AbortSignal;
 }
 
@@ -53,6 +56,7 @@ export function serveStreams(app: FastifyInstance, options: StreamingOptions): v
 class Streaming {
   readonly #options: StreamingOptions;
   readonly #upgrades = new WeakMap<IncomingMessage, Upgrade>();
+  readonly #inputBudget = { bytes: QUEUED_BYTES_MAX };
   #open = 0;
 
   constructor(options: StreamingOptions) {
@@ -177,9 +181,14 @@ class Streaming {
     reply: FastifyReply,
     streams: RemoteCommandStreams,
   ): Promise<RemoteCommandConnection> {
-    const { stop } = this.#options;
+    const { stop, clock } = this.#options;
     if (!isSpdy(request.raw))
-      return new ChannelConnection({ ...this.#upgrade(request, reply, CLOSING_PROTOCOL), stop });
+      return new ChannelConnection({
+        ...this.#upgrade(request, reply, CLOSING_PROTOCOL),
+        budget: this.#inputBudget,
+        clock: realTime(clock),
+        stop,
+      });
     const { socket, head } = this.#upgradeToSpdy(request, reply, spdyCommandProtocol);
     return await SpdyConnection.accept(socket, streams, { head, stop });
   }
@@ -259,14 +268,7 @@ function tunnel(socket: WebSocket, target: PortForwardTarget): void {
     },
   });
   socket.once('close', () => session.disconnect());
-  socket.on('message', (data) => {
-    // Backpressure: pause the client until this message is processed.
-    socket.pause();
-    session.receive(data as Buffer).then(
-      () => socket.resume(),
-      () => socket.terminate(),
-    );
-  });
+  receiveInOrder(socket, async (data) => await session.receive(data));
 }
 
 /** Parses the raw query string, preserving repeated parameters. */

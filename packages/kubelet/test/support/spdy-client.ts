@@ -14,7 +14,8 @@ export class SpdyFrames {
 
   async synStream(id: number, headers: Readonly<Record<string, string>>): Promise<Buffer> {
     const block = await this.#headers.encode(new Map(Object.entries(headers)));
-    const head = Buffer.from([0x80, 3, 0, 1, 0, 0, 0, 0, 0, 0, 0, id, 0, 0, 0, 0, 0, 0]);
+    const head = Buffer.from([0x80, 3, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+    head.writeUInt32BE(id, 8);
     head.writeUIntBE(10 + block.length, 5, 3);
     return Buffer.concat([head, block]);
   }

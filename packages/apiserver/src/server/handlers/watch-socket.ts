@@ -9,6 +9,8 @@ import { requestInfoOf, splitUrl } from '../../request/request-info.ts';
 
 /** Idle time before TCP keepalive probes start, to detect dead peers. */
 const KEEP_ALIVE_MS = 30_000;
+/** How long a client has to read the last events. One that misses some resumes its watch. */
+const CLOSE_TIMEOUT_MS = 30_000;
 const NORMAL_CLOSURE = 1000;
 /** What Go parses as an absolute URL or path. That excludes `null`, the origin of a local file. */
 const validOrigin = /^(?:[a-z][a-z\d+.-]*:|\/)/iu;
@@ -37,7 +39,7 @@ export function acceptWatchSocket(request: Request, socket: Socket, contentType:
     throw newStatusError('Forbidden', 'a watch over WebSocket needs an Origin header with a URL');
   const [protocol = '', ...others] = offeredProtocols(request);
   if (others.length > 0) throw newBadRequest('a watch over WebSocket takes at most one subprotocol besides the token');
-  const webSocket = acceptWebSocket(request, socket.setKeepAlive(true, KEEP_ALIVE_MS), protocol);
+  const webSocket = acceptWebSocket(request, socket.setKeepAlive(true, KEEP_ALIVE_MS), protocol, CLOSE_TIMEOUT_MS);
   const binary = contentType.includes('protobuf');
   const output = new Writable({
     write(events: Buffer, _encoding, done) {
@@ -51,7 +53,6 @@ export function acceptWatchSocket(request: Request, socket: Socket, contentType:
     },
     final(done) {
       webSocket?.close(NORMAL_CLOSURE);
-      socket.end();
       done();
     },
     destroy(error, done) {

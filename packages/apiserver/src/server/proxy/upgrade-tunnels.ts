@@ -8,6 +8,7 @@ import {
   http,
   https,
   onUpgrade,
+  STREAM_DRAIN_MS,
   upgradeResponse,
   type DynamicTls,
   type TlsMaterial,
@@ -102,7 +103,6 @@ export class UpgradeTunnels {
     for (let i = 0; i < rawHeaders.length; i += 2) lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`);
     socket.write(`${lines.join('\r\n')}\r\n\r\n`);
     if (answer.head.length > 0) socket.write(answer.head);
-    socket.setKeepAlive(true, KEEP_ALIVE_MS);
     joinSockets(socket, answer.socket);
     return undefined;
   }
@@ -148,7 +148,7 @@ export class UpgradeTunnels {
       throw newStatusError('TooManyRequests', `too many open streams (the limit is ${TUNNELS_MAX}); try again later`);
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
-    return socket;
+    return socket.setKeepAlive(true, KEEP_ALIVE_MS);
   }
 
   /** Closes all upgraded connections. */
@@ -228,17 +228,20 @@ async function readRefusal(message: IncomingMessage): Promise<UpgradeRefusal> {
 }
 
 /** Pipes two sockets to each other. When one closes, the other is flushed and closed. */
-function joinSockets(a: Duplex, b: Duplex): void {
-  for (const [from, to] of [
-    [a, b],
-    [b, a],
-  ] as const) {
-    from.pipe(to);
-    from.on('error', () => to.destroy());
-    from.once('close', () => {
-      if (!to.destroyed) to.end(() => to.destroy());
-    });
-  }
+function joinSockets(client: Duplex, backend: Duplex): void {
+  client.pipe(backend).pipe(client);
+  client.on('error', () => backend.destroy());
+  client.once('close', () => {
+    if (!backend.destroyed) backend.end(() => backend.destroy());
+  });
+  backend.on('error', () => undefined);
+  backend.once('close', () => {
+    if (client.destroyed) return;
+    // The output may still be on its way, so the client closes first. Its input is discarded until then.
+    client.unpipe(backend).end().resume();
+    const timer = setTimeout(() => client.destroy(), STREAM_DRAIN_MS).unref();
+    client.once('close', () => clearTimeout(timer));
+  });
 }
 
 /** A backend's serving certificate is verified only if a CA is configured. */

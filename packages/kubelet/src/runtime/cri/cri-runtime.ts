@@ -30,6 +30,7 @@ import {
 import type { CriClient } from './cri-client.ts';
 import { containerStatsOf, sandboxStatsOf, type ContainerStatsMessage, type SandboxStatsMessage } from './cri-stats.ts';
 import { sandboxMessage } from './sandbox-message.ts';
+import { concurrencyLimit } from '../../concurrency-limit.ts';
 import { attachByUrl, execByUrl, forwardByUrl } from './stream-client.ts';
 
 /** The polling interval for runtimes without GetContainerEvents: upstream's PLEG relist period. */
@@ -39,6 +40,8 @@ const RETRY_MS = 1000;
 /** Added to the timeout passed to the runtime, to get the deadline of the gRPC call. */
 const STOP_TIMEOUT_MS = 120_000;
 const EXEC_TIMEOUT_MS = 10_000;
+/** The forwarded connections that are opened at once. A runtime refuses streaming requests while 1,000 of its URLs are unused. */
+const FORWARDS_OPENING_MAX = 64;
 
 interface CriRuntimeOptions {
   readonly client: CriClient;
@@ -93,6 +96,7 @@ export class CriRuntime implements RuntimeService {
   readonly #options: CriRuntimeOptions;
   readonly #listeners = new Set<(event: ContainerEvent) => void>();
   readonly #stop = new AbortController();
+  readonly #openForward = concurrencyLimit(FORWARDS_OPENING_MAX);
   readonly #addresses = new Map<string, SandboxAddresses>();
   readonly #ended = new Map<string, ContainerStatus>();
   /** The containers seen at the last relist, by id. */
@@ -251,7 +255,9 @@ export class CriRuntime implements RuntimeService {
   }
 
   async portForward(podSandboxId: string, port: number): Promise<Duplex> {
-    return await forwardByUrl(await this.#url('PortForward', { podSandboxId, port: [port] }), port);
+    return await this.#openForward(
+      async () => await forwardByUrl(await this.#url('PortForward', { podSandboxId, port: [port] }), port),
+    );
   }
 
   async reopenContainerLog(containerId: string): Promise<void> {
