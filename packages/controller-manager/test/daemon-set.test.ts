@@ -388,6 +388,25 @@ await t.test('the DaemonSet controller', async (t) => {
     t.equal((await running.pods())[0]?.metadata.labels?.[HASH], 'restored');
   });
 
+  await t.test('does not count a duplicate revision toward revisionHistoryLimit', async (t) => {
+    await using running = await start({ revisionHistoryLimit: 1 });
+    await changeTemplate(running, 2);
+    const latest = (await running.client.list(controllerRevisions)).items.find(({ revision }) => revision === 2);
+    assert(latest !== undefined);
+    const metadata = { name: 'restored', namespace, labels: { app: 'agent', [HASH]: 'restored' } };
+    await running.client.create(controllerRevisions, { ...latest, metadata, revision: 5 });
+    await settle();
+    t.same(await revisionsOf(running), [1, 5]);
+  });
+
+  await t.test('updates the status while old revisions cannot be deleted', async (t) => {
+    await using running = await start({ revisionHistoryLimit: 0 });
+    running.server.reactor = ({ method, path }, response) =>
+      method === 'DELETE' && path.includes('/controllerrevisions/') && response.writeHead(403).end().writableEnded;
+    for (const generation of [2, 3]) await changeTemplate(running, generation);
+    t.match(await statusOf(running), { observedGeneration: 3, updatedNumberScheduled: 1 });
+  });
+
   await t.test('does not report a generation as observed while it waits for its pod watch', async (t) => {
     await using running = await start();
     running.server.reactor = ({ method, path }, response) =>

@@ -50,6 +50,11 @@ await t.test('each template has one ControllerRevision, and a rollback makes it 
     { write: 'update', update: { revision: 2 } },
     'the current template does not share its number with another',
   );
+  const twins = ['b', 'a'].map((name) => ({
+    ...first.update,
+    metadata: { name, creationTimestamp: '2020-01-01T00:00:00Z' },
+  }));
+  t.equal(planHistory(owner('v1'), twins).update.metadata.name, 'b', 'the name breaks a tie');
   t.same(planTruncation(back.all, new Set([back.update.metadata.name ?? '']), 0), [second.update]);
   t.same(planTruncation(back.all, new Set([back.update.metadata.name ?? '']), 1), []);
   t.end();
@@ -90,7 +95,7 @@ await t.test('a revision that release 0.1.0-3 stored still matches its template'
       collisionCount: 0,
       hashLabel: REVISION_HASH_LABEL,
     };
-    t.strictSame(planHistory(owner, [stored]), { write: 'none', update: stored, all: [stored] });
+    t.strictSame(planHistory(owner, [stored]), { write: 'none', update: stored, all: [stored], duplicates: [] });
   }
   t.end();
 });

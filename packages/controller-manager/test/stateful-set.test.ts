@@ -22,6 +22,7 @@ import { identityLabels } from '../src/statefulset/plan/identity.ts';
 import { CREATIONS_MAX, planActions, type ObservedStatefulSet } from '../src/statefulset/plan.ts';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
 import { StatefulSetController } from '../src/statefulset/stateful-set-controller.ts';
+import { podOf } from '../src/statefulset/plan/pod.ts';
 import { planStatus } from '../src/statefulset/plan/status.ts';
 import { pod } from './pods.ts';
 import { Running } from './running.ts';
@@ -100,6 +101,13 @@ await t.test('the StatefulSet plan', async (t) => {
         },
       },
     ]);
+    t.end();
+  });
+
+  await t.test('takes the subdomain only from serviceName', (t) => {
+    const set = { ...statefulSet(), spec: { selector: {}, template: {} } };
+    const data = { spec: { template: { spec: { containers: [], subdomain: 'other' } } } };
+    t.same(podOf(set, 0, { ...revision('r1', 'v1'), data }).spec, { containers: [], hostname: 'db-0' });
     t.end();
   });
 
@@ -386,6 +394,7 @@ await t.test('the StatefulSet controller after a disruption', async (t) => {
       await settle();
     };
     for (let ordinal = 0; ordinal < (spec.replicas ?? 2); ordinal++) await report(`db-${ordinal}`);
+    await settle();
     return {
       running,
       client,
@@ -398,6 +407,15 @@ await t.test('the StatefulSet controller after a disruption', async (t) => {
         await client.delete(resource, name, { namespace });
         await settle();
       },
+      /** Refuses the requests of a method whose path matches. */
+      forbid(verb: string, pattern: RegExp): void {
+        running.server.reactor = ({ method, path }, response) =>
+          method === verb &&
+          pattern.test(path) &&
+          response.writeHead(403).end('{"kind":"Status","code":403,"reason":"Forbidden","message":"denied"}')
+            .writableEnded;
+      },
+      revisions: async () => (await client.list(controllerRevisions)).items,
       images: async () =>
         (await running.pods()).map(({ metadata, spec }) => `${metadata.name} ${spec?.containers[0]?.image}`),
       claims: async () =>
@@ -507,7 +525,102 @@ await t.test('the StatefulSet controller after a disruption', async (t) => {
   await t.test('keeps all revisions if revisionHistoryLimit is negative', async (t) => {
     await using db = await start({ replicas: 0, revisionHistoryLimit: -1 });
     for (const image of ['v2', 'v3']) await db.patch(statefulSets, 'db', { spec: { template: template(image) } });
-    t.equal((await db.client.list(controllerRevisions)).items.length, 3);
+    t.equal((await db.revisions()).length, 3);
+  });
+
+  await t.test('truncates the history while status updates fail', async (t) => {
+    await using db = await start({ replicas: 0, revisionHistoryLimit: 0 });
+    db.forbid('PUT', /\/status$/u);
+    for (const image of ['v2', 'v3', 'v4']) await db.patch(statefulSets, 'db', { spec: { template: template(image) } });
+    t.same(
+      (await db.revisions()).map(({ revision }) => revision).sort((a, b) => a - b),
+      [1, 4],
+    );
+  });
+
+  await t.test('keeps a revision whose labels were removed, and its pods', async (t) => {
+    await using db = await start({});
+    const before = await db.running.pods();
+    const [revision] = await db.revisions();
+    await db.patch(controllerRevisions, revision?.metadata.name ?? '', { metadata: { labels: null } });
+    t.match(await db.revisions(), [{ metadata: { ownerReferences: [{ kind: 'StatefulSet' }] } }]);
+    t.same(await db.running.pods(), before);
+  });
+
+  for (const { title, finalizer, isOrphaned = false, count } of [
+    { title: 'records a new template while a finalizer delays its deletion', finalizer: 'example.com/a', count: 2 },
+    { title: 'creates no revision during a foreground deletion', finalizer: 'foregroundDeletion', count: 1 },
+    { title: 'creates no revision once it has orphaned one', finalizer: 'example.com/a', isOrphaned: true, count: 1 },
+  ])
+    await t.test(title, async (t) => {
+      await using db = await start({ replicas: 1 });
+      await db.patch(statefulSets, 'db', { metadata: { finalizers: [finalizer] } });
+      await db.remove(statefulSets, 'db');
+      for (const { metadata } of isOrphaned ? await db.revisions() : [])
+        await db.patch(controllerRevisions, metadata.name, { metadata: { ownerReferences: null } });
+      await db.patch(statefulSets, 'db', { spec: { template: template('v2') } });
+      t.same([(await db.revisions()).length, await db.images()], [count, ['db-0 v1']]);
+    });
+
+  await t.test('releases a pod that lacks the name of a member', async (t) => {
+    await using db = await start({ replicas: 1 });
+    const [member] = await db.running.pods();
+    const { labels = {}, ownerReferences = [] } = member?.metadata ?? {};
+    await db.client.create(pods, { ...pod('copy'), metadata: { name: 'copy', namespace, labels, ownerReferences } });
+    await settle();
+    t.same((await db.client.get(pods, 'copy', { namespace })).metadata.ownerReferences ?? [], []);
+  });
+
+  await t.test('reports a refused deletion, and retries it', async (t) => {
+    await using db = await start({});
+    db.forbid('DELETE', /\/pods\//u);
+    await db.patch(statefulSets, 'db', { spec: { template: template('v2') } });
+    t.same(await db.messages('FailedDelete'), ['Delete Pod db-1 in StatefulSet db failed error: denied']);
+    t.equal((await db.client.get(statefulSets, 'db', { namespace })).status?.currentReplicas, 2);
+    db.running.server.reactor = undefined;
+    await db.running.clock.advance(1000);
+    t.same(await db.images(), ['db-0 v1', 'db-1 v2']);
+  });
+
+  const deletesClaims = { spec: { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' } } };
+
+  await t.test('does not take over the claim of a released pod', async (t) => {
+    await using db = await start({ replicas: 1 });
+    await db.patch(pods, 'db-0', { metadata: { labels: { app: 'debug' } } });
+    await db.patch(statefulSets, 'db', deletesClaims);
+    t.same(await db.claims(), ['data-db-0']);
+  });
+
+  await t.test('applies the retention policy to the claim of a refused pod', async (t) => {
+    await using db = await start({ replicas: 1, ...deletesClaims.spec });
+    db.forbid('POST', /\/pods$/u);
+    await db.remove(pods, 'db-0');
+    await db.patch(statefulSets, 'db', { spec: { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Retain' } } });
+    t.same(await db.claims(), ['data-db-0']);
+  });
+
+  await t.test('recreates a pod although the owners of its claim cannot be set', async (t) => {
+    await using db = await start({ replicas: 1 });
+    await db.report('db-0', { ready: false });
+    db.forbid('PATCH', /\/persistentvolumeclaims\//u);
+    await db.patch(statefulSets, 'db', deletesClaims);
+    await db.remove(pods, 'db-0');
+    t.same(await db.images(), ['db-0 v1']);
+    t.same(await db.messages('FailedUpdate'), ['Update Pod db-0 in StatefulSet db failed error: denied']);
+  });
+
+  await t.test('starts no pod on a condemned claim whose new owner is not yet cached', async (t) => {
+    await using db = await start({ persistentVolumeClaimRetentionPolicy: { whenScaled: 'Delete' } });
+    const { server, clock } = db.running;
+    db.forbid('GET', /\/persistentvolumeclaims$/u);
+    server.endWatches();
+    await clock.advance(5000);
+    for (const replicas of [1, 2]) await db.patch(statefulSets, 'db', { spec: { replicas } });
+    t.same(await db.images(), ['db-0 v1']);
+    server.reactor = undefined;
+    await db.remove(persistentVolumeClaims, 'data-db-1');
+    await clock.advance(60_000);
+    t.same(await db.images(), ['db-0 v1', 'db-1 v1']);
   });
 });
 

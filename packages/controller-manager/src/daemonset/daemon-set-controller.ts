@@ -23,7 +23,7 @@ import { PodControl } from '../pod/pod-control.ts';
 import { podFromTemplate } from '../pod/plan/pod-from-template.ts';
 import { nextAvailableMs } from '../pod/plan/pod-state.ts';
 import { FailedPodsBackoff } from './failed-pods-backoff.ts';
-import { duplicatesOf, hashOf, planCleanup } from './plan/history.ts';
+import { hashOf, planCleanup } from './plan/history.ts';
 import type { ObservedDaemonSet } from './plan/observed.ts';
 import { targetNodeOf, templateForNode } from './plan/placement.ts';
 import { planDaemonSet, type DaemonSetPlan } from './plan.ts';
@@ -52,6 +52,7 @@ export class DaemonSetController extends KeyedLoop {
     this.#history = new RevisionHistory(context, {
       owners: this.#daemonSets,
       hashLabel: HASH_LABEL,
+      releases: true,
       enqueue: (key) => this.queue.add(key),
     });
     this.#nodes = context.informers.informer(nodes);
@@ -94,7 +95,7 @@ export class DaemonSetController extends KeyedLoop {
     const satisfied = this.#expectations.satisfied(daemonSet);
     const claimed = await this.#owned.claim(daemonSet, signal);
     const revisions = await this.#history.sync(daemonSet, signal);
-    if (await this.#mergeDuplicates(daemonSet, claimed, revisions, signal)) return {};
+    if (await this.#mergeDuplicates(claimed, revisions, signal)) return {};
     const nowMs = clock.now();
     const observed: ObservedDaemonSet = {
       daemonSet,
@@ -108,7 +109,6 @@ export class DaemonSetController extends KeyedLoop {
     if (clock.virtual === undefined) this.pace(key, observed.nodes.length);
     const plan = planDaemonSet(observed);
     const failure = satisfied ? await this.#applyPlan(key, observed, plan, signal) : undefined;
-    if (satisfied && failure === undefined) await this.#history.delete(planCleanup(observed, revisions), signal);
     // A generation counts as observed only once a sync has acted on it.
     const status = planStatus(
       observed,
@@ -120,6 +120,7 @@ export class DaemonSetController extends KeyedLoop {
     }
     // Thrown only here, so that the status is updated even if pod writes failed.
     if (failure !== undefined) throw failure;
+    if (satisfied) await this.#history.delete(planCleanup(observed, revisions), signal);
     const minReadySeconds = daemonSet.spec?.minReadySeconds ?? 0;
     const availableMs = minReadySeconds === 0 ? undefined : nextAvailableMs(claimed, minReadySeconds, nowMs);
     const next = Math.min(availableMs ?? Infinity, plan.requeueAfterMs ?? Infinity);
@@ -131,13 +132,11 @@ export class DaemonSetController extends KeyedLoop {
    * with whether it moved pods, whose events then requeue the DaemonSet.
    */
   async #mergeDuplicates(
-    daemonSet: Stored<DaemonSet>,
     claimed: readonly Stored<Pod>[],
-    revisions: HistoryPlan,
+    { update, duplicates }: HistoryPlan,
     signal: AbortSignal,
   ): Promise<boolean> {
-    const duplicates = duplicatesOf(daemonSet, revisions);
-    const hash = hashOf(revisions.update);
+    const hash = hashOf(update);
     const hashes = new Set(duplicates.map(hashOf).filter((each) => each !== hash));
     const moved = claimed.filter(({ metadata }) => hashes.has(metadata.labels?.[HASH_LABEL] ?? ''));
     for (const { metadata } of moved) {

@@ -36,6 +36,8 @@ export interface HistoryPlan {
   readonly write: 'create' | 'update' | 'none';
   /** All revisions in ascending order, ending with `update`. */
   readonly all: readonly Named<ControllerRevision>[];
+  /** The other revisions of the current template, such as one from a restored backup. */
+  readonly duplicates: readonly Named<ControllerRevision>[];
 }
 
 /**
@@ -73,18 +75,22 @@ function revisionHash(template: PodTemplateSpec, collisionCount = 0): string {
 
 function ascending(a: Named<ControllerRevision>, b: Named<ControllerRevision>): number {
   if (a.revision !== b.revision) return a.revision - b.revision;
-  return parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
+  const older = parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
+  return older || (a.metadata.name < b.metadata.name ? -1 : 1);
 }
 
 /** Finds or builds the revision of the current template. After a rollback, the old revision is renumbered as the latest. */
 export function planHistory(owner: RevisionOwner, present: readonly Named<ControllerRevision>[]): HistoryPlan {
   const revisions = present.toSorted(ascending);
-  const equal = revisions.findLast((each) => holdsTemplate(each, owner.template));
-  const next = (revisions.findLast((each) => !holdsTemplate(each, owner.template))?.revision ?? 0) + 1;
+  const { current = [], old = [] } = Object.groupBy(revisions, (each) =>
+    holdsTemplate(each, owner.template) ? 'current' : 'old',
+  );
+  const [equal, duplicates] = [current.at(-1), current.slice(0, -1)];
+  const next = (old.at(-1)?.revision ?? 0) + 1;
   if (equal !== undefined) {
-    if (equal.revision >= next) return { update: equal, write: 'none', all: revisions };
+    if (equal.revision >= next) return { update: equal, write: 'none', all: revisions, duplicates };
     const update = { ...equal, revision: next };
-    return { update, write: 'update', all: [...revisions.filter((each) => each !== equal), update] };
+    return { update, write: 'update', all: [...revisions.filter((each) => each !== equal), update], duplicates };
   }
   const hash = revisionHash(owner.template, owner.collisionCount);
   const { name, namespace, annotations } = owner.object.metadata;
@@ -102,7 +108,7 @@ export function planHistory(owner: RevisionOwner, present: readonly Named<Contro
     data: dataOf(owner.template),
     revision: next,
   };
-  return { update, write: 'create', all: [...revisions, update] };
+  return { update, write: 'create', all: [...revisions, update], duplicates };
 }
 
 /** Returns the oldest revisions that are not `live` and exceed a StatefulSet's history limit. A negative limit keeps all. */

@@ -16,6 +16,7 @@ import {
 } from '@naru/api';
 import { unlessGone, type Client, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
+import { FOREGROUND_FINALIZER } from '../garbage-collector/plan/graph.ts';
 import { claim, claimCandidates, controllerIndex } from '../ownership/claim.ts';
 import { holdsTemplate, planHistory, type HistoryPlan, type RevisionOwner } from './plan.ts';
 
@@ -31,6 +32,8 @@ interface Versioned extends KubeObject {
 interface RevisionHistoryOptions<O extends Versioned> {
   readonly owners: Informer<O>;
   readonly hashLabel: RevisionOwner['hashLabel'];
+  /** Whether a revision that no longer matches the selector is released. Otherwise it is ignored, and deleted with its owner. */
+  readonly releases: boolean;
   /** Called with the key of each owner affected by an event of a revision. */
   readonly enqueue: (key: string) => void;
 }
@@ -41,12 +44,14 @@ export class RevisionHistory<O extends Versioned> {
   readonly #revisions: Informer<ControllerRevision>;
   readonly #resource: Resource<O>;
   readonly #hashLabel: RevisionOwner['hashLabel'];
+  readonly #releases: boolean;
 
-  constructor(context: ControllerContext, { owners, hashLabel, enqueue }: RevisionHistoryOptions<O>) {
+  constructor(context: ControllerContext, { owners, hashLabel, releases, enqueue }: RevisionHistoryOptions<O>) {
     this.#client = context.client;
     this.#revisions = context.informers.informer(controllerRevisions, { indexers: controllerIndex });
     this.#resource = owners.resource;
     this.#hashLabel = hashLabel;
+    this.#releases = releases;
     const changed = (revision: Stored<ControllerRevision>): void => {
       const reference = controllerOf(revision);
       const namespace = namespaceOf(revision);
@@ -60,7 +65,8 @@ export class RevisionHistory<O extends Versioned> {
   }
 
   /**
-   * Adopts orphaned revisions, and ensures that the current template has one, unless the owner is being deleted.
+   * Adopts orphaned revisions, and ensures that the current template has one, unless the garbage collector is deleting or
+   * orphaning them.
    * @throws Error on a hash collision, after incrementing the owner's collisionCount so that the retry uses another name.
    */
   async sync(object: Stored<O>, signal: AbortSignal): Promise<HistoryPlan> {
@@ -72,17 +78,22 @@ export class RevisionHistory<O extends Versioned> {
       hashLabel: this.#hashLabel,
     };
     const selector = labelSelectorFrom(object.spec?.selector);
+    const candidates = claimCandidates(this.#revisions, object, selector);
     const claimed = await claim({
       client: this.#client,
       owner: object,
       ownerResource: this.#resource,
       resource: controllerRevisions,
       selector,
-      candidates: claimCandidates(this.#revisions, object, selector),
+      candidates: this.#releases ? candidates : candidates.filter(({ metadata }) => selector.matches(metadata.labels)),
       signal,
     });
     const plan = planHistory(owner, claimed);
-    if (plan.write === 'none' || isBeingDeleted(object)) return plan;
+    const isCollected =
+      isBeingDeleted(object) &&
+      (object.metadata.finalizers?.includes(FOREGROUND_FINALIZER) === true ||
+        candidates.some((each) => controllerOf(each) === undefined));
+    if (plan.write === 'none' || isCollected) return plan;
     const { name, namespace } = plan.update.metadata;
     if (plan.write === 'update') {
       const update = await this.#client.update(controllerRevisions, plan.update, { namespace, signal });
@@ -95,7 +106,8 @@ export class RevisionHistory<O extends Versioned> {
       if (!isAlreadyExists(error)) throw error;
       const present = await this.#client.get(controllerRevisions, name, { namespace, signal });
       // It may still belong to a predecessor. Another name would restart the pods that this owner adopts.
-      const isOfThisKind = present.metadata.labels?.[this.#hashLabel] !== undefined;
+      const isOfThisKind =
+        present.metadata.labels?.[this.#hashLabel] !== undefined || controllerOf(present)?.kind === this.#resource.kind;
       if (isOfThisKind && holdsTemplate(present, owner.template)) return { ...plan, update: present };
       const status = { ...object.status, collisionCount: (object.status?.collisionCount ?? 0) + 1 };
       const options = { namespace, subresource: 'status', signal };

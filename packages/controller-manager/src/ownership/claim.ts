@@ -47,6 +47,8 @@ interface ClaimOptions<O extends KubeObject, T extends KubeObject> {
   readonly ownerResource: Resource<O>;
   readonly resource: Resource<T>;
   readonly selector: Selector;
+  /** A condition besides the selector. */
+  readonly isMember?: (object: Stored<T>) => boolean;
   readonly candidates: readonly Stored<T>[];
   readonly signal: AbortSignal;
   /** Finalizers to add on adoption and remove on release. */
@@ -61,7 +63,7 @@ export async function claim<O extends KubeObject, T extends KubeObject>(
   options: ClaimOptions<O, T>,
 ): Promise<Stored<T>[]> {
   const { client, owner, ownerResource, resource, selector, candidates, signal, finalizers = [] } = options;
-  const plan = planClaims(owner, selector, candidates);
+  const plan = planClaims(owner, selector, candidates, options.isMember);
   const claimed = [...plan.owned];
   if (plan.adopt.length > 0) {
     const { name, namespace, uid } = owner.metadata;

@@ -20,6 +20,8 @@ interface OwnedPodsOptions<O extends KubeObject> {
   readonly owners: Informer<O>;
   readonly ownerResource: Resource<O>;
   readonly selectorOf: (owner: Stored<O>) => Selector;
+  /** A condition besides the selector. An owned pod that fails it is released. */
+  readonly isMember?: (pod: Stored<Pod>, owner: Stored<O>) => boolean;
   /** Receives the observed pod creations and deletions, by owner key. */
   readonly expectations: Expectations;
   /** Called with the key of each owner affected by a pod event. */
@@ -60,13 +62,13 @@ export class OwnedPods<O extends KubeObject> {
     return controlledBy(this.informer, owner);
   }
 
-  /** Adopts and releases pods according to the owner's selector. Resolves with the pods then owned. */
+  /** Adopts and releases pods according to the owner's selector, and ignores those that fail `filter`. Resolves with the pods then owned. */
   async claim(
     owner: Stored<O>,
     signal: AbortSignal,
     filter: (pod: Stored<Pod>) => boolean = () => true,
   ): Promise<Stored<Pod>[]> {
-    const { ownerResource, selectorOf, finalizers } = this.#options;
+    const { ownerResource, selectorOf, isMember, finalizers } = this.#options;
     const selector = selectorOf(owner);
     return await claim({
       client: this.#context.client,
@@ -74,6 +76,7 @@ export class OwnedPods<O extends KubeObject> {
       ownerResource,
       resource: pods,
       selector,
+      isMember: (pod) => isMember?.(pod, owner) ?? true,
       candidates: claimCandidates(this.informer, owner, selector).filter(filter),
       signal,
       ...(finalizers === undefined ? {} : { finalizers }),

@@ -14,6 +14,7 @@ export function planClaims<T extends KubeObject>(
   owner: KubeObject,
   selector: Selector,
   candidates: readonly T[],
+  isMember: (candidate: T) => boolean = () => true,
 ): ClaimPlan<T> {
   const owned: T[] = [];
   const adopt: T[] = [];
@@ -22,7 +23,7 @@ export function planClaims<T extends KubeObject>(
   for (const candidate of candidates) {
     if (candidate.metadata.namespace !== owner.metadata.namespace) continue;
     const controller = controllerOf(candidate);
-    const selected = selector.matches(candidate.metadata.labels);
+    const selected = selector.matches(candidate.metadata.labels) && isMember(candidate);
     if (controller === undefined) {
       if (!deleting && selected && candidate.metadata.deletionTimestamp === undefined) adopt.push(candidate);
     } else if (controller.uid === owner.metadata.uid) {

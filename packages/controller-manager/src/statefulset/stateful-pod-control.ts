@@ -2,6 +2,7 @@ import {
   isAlreadyExists,
   isBeingDeleted,
   isConflict,
+  keyOf,
   namespaceOf,
   persistentVolumeClaims,
   pods,
@@ -25,11 +26,15 @@ import {
 import { identityLabels, identityMatches, ordinalOf } from './plan/identity.ts';
 import type { StatefulSetAction } from './plan.ts';
 
+type Verb = 'Create' | 'Update' | 'Delete';
+
 /** Writes the pods and PVCs of StatefulSets, and records the events. */
 export class StatefulPodControl {
   readonly #client: Client;
   readonly #recorder: EventRecorder;
   readonly #claims: Lister<PersistentVolumeClaim>;
+  /** The cached PVCs that a write has replaced, by key of their StatefulSet. */
+  readonly #replacedClaims = new Map<string, Stored<PersistentVolumeClaim>[]>();
 
   constructor(client: Client, recorder: EventRecorder, claims: Lister<PersistentVolumeClaim>) {
     this.#client = client;
@@ -37,10 +42,26 @@ export class StatefulPodControl {
     this.#claims = claims;
   }
 
+  /** Whether the cache has the PVC owners that were written. Without them, a new pod could get a PVC that is about to be deleted. */
+  areClaimsCached(set: Stored<StatefulSet>): boolean {
+    const isStale = this.#replacedClaims
+      .get(keyOf(set))
+      ?.some(
+        ({ metadata: { name, resourceVersion } }) =>
+          this.#claims.get(namespaceOf(set), name)?.metadata.resourceVersion === resourceVersion,
+      );
+    if (isStale !== true) this.forget(set);
+    return isStale !== true;
+  }
+
+  forget(set: Stored<StatefulSet>): void {
+    this.#replacedClaims.delete(keyOf(set));
+  }
+
   async apply(set: Stored<StatefulSet>, action: StatefulSetAction, signal: AbortSignal): Promise<void> {
     switch (action.type) {
       case 'create':
-        return await this.#recordPodEvent('Create', set, action.pod, this.#create(set, action.pod, signal));
+        return await this.#create(set, action.pod, signal);
       case 'update':
         return await this.#recordPodEvent('Update', set, action.pod, this.#update(set, action.pod, signal));
       case 'delete': {
@@ -50,7 +71,7 @@ export class StatefulPodControl {
       }
       case 'createClaims':
         await this.#createClaims(set, action.pod, signal);
-        return await this.#ownClaims(set, action.pod, signal);
+        return await this.#recordFailure('Update', set, action.pod, this.#ownClaims(set, action.pod, signal));
       case 'ownClaims':
         return await this.#ownClaims(set, action.pod, signal);
       default:
@@ -59,9 +80,14 @@ export class StatefulPodControl {
   }
 
   async #create(set: Stored<StatefulSet>, pod: Named<Pod>, signal: AbortSignal): Promise<void> {
-    await this.#createClaims(set, pod, signal);
-    await this.#ownClaims(set, pod, signal);
-    await this.#client.create(pods, pod, { signal });
+    await this.#recordFailure('Create', set, pod, this.#createClaims(set, pod, signal));
+    const [result] = await Promise.allSettled([
+      this.#recordPodEvent('Create', set, pod, this.#client.create(pods, pod, { signal })),
+    ]);
+    // If the name is taken, the PVCs are in use by a pod of another owner.
+    if (result.status === 'fulfilled' || !isAlreadyExists(result.reason))
+      await this.#recordFailure('Update', set, pod, this.#ownClaims(set, pod, signal));
+    if (result.status === 'rejected') throw result.reason;
   }
 
   async #update(set: Stored<StatefulSet>, pod: Stored<Pod>, signal: AbortSignal): Promise<void> {
@@ -119,23 +145,26 @@ export class StatefulPodControl {
       if (ownerReferences === undefined) continue;
       const { uid, resourceVersion } = claim.metadata;
       const patch = { metadata: { uid, resourceVersion, ownerReferences } };
-      await unlessGone(this.#client.patch(persistentVolumeClaims, name, 'merge', patch, { namespace, signal }));
+      const patched = await unlessGone(
+        this.#client.patch(persistentVolumeClaims, name, 'merge', patch, { namespace, signal }),
+      );
+      if (patched?.metadata.resourceVersion !== resourceVersion)
+        this.#replacedClaims.set(keyOf(set), [...(this.#replacedClaims.get(keyOf(set)) ?? []), claim]);
     }
   }
 
   /** Awaits a write, and records its outcome. */
-  async #recordPodEvent(
-    verb: 'Create' | 'Update' | 'Delete',
-    set: Stored<StatefulSet>,
-    pod: Named<Pod>,
-    write: Promise<unknown>,
-  ): Promise<void> {
-    const subject = `${verb} Pod ${pod.metadata.name} in StatefulSet ${set.metadata.name}`;
+  async #recordPodEvent(verb: Verb, set: Stored<StatefulSet>, pod: Named<Pod>, write: Promise<unknown>): Promise<void> {
+    await this.#recordFailure(verb, set, pod, write);
+    const message = `${verb} Pod ${pod.metadata.name} in StatefulSet ${set.metadata.name} successful`;
+    this.#recorder.event(set, { type: 'Normal', reason: `Successful${verb}`, message });
+  }
+
+  async #recordFailure(verb: Verb, set: Stored<StatefulSet>, pod: Named<Pod>, write: Promise<unknown>): Promise<void> {
     try {
       await write;
-      this.#recorder.event(set, { type: 'Normal', reason: `Successful${verb}`, message: `${subject} successful` });
     } catch (error) {
-      const message = `${subject} failed error: ${messageOf(error)}`;
+      const message = `${verb} Pod ${pod.metadata.name} in StatefulSet ${set.metadata.name} failed error: ${messageOf(error)}`;
       if (!isAlreadyExists(error) && !isConflict(error) && !isNamespaceTerminating(error))
         this.#recorder.event(set, { type: 'Warning', reason: `Failed${verb}`, message });
       throw error;

@@ -1,5 +1,4 @@
 import {
-  equalJson,
   isAlreadyExists,
   isBeingDeleted,
   keyOf,
@@ -47,6 +46,7 @@ export class StatefulSetController extends KeyedLoop {
     this.#history = new RevisionHistory(context, {
       owners: this.#statefulSets,
       hashLabel: REVISION_HASH_LABEL,
+      releases: false,
       enqueue: (key) => this.queue.add(key),
     });
     this.#claims = context.informers.informer(persistentVolumeClaims);
@@ -58,12 +58,14 @@ export class StatefulSetController extends KeyedLoop {
       deleted: (statefulSet) => {
         this.#expectations.forget(keyOf(statefulSet));
         this.#replacedVersions.delete(keyOf(statefulSet));
+        this.#podControl.forget(statefulSet);
       },
     });
     this.#owned = new OwnedPods(context, {
       owners: this.#statefulSets,
       ownerResource: statefulSets,
       selectorOf: ({ spec }) => labelSelectorFrom(spec?.selector),
+      isMember: (pod, { metadata }) => parsePodName(pod.metadata.name)?.set === metadata.name,
       expectations: this.#expectations,
       enqueue: (key) => this.queue.add(key),
     });
@@ -82,13 +84,7 @@ export class StatefulSetController extends KeyedLoop {
         if (prefixes?.some((prefix) => name.startsWith(prefix)) === true) enqueue(each);
       }
     };
-    this.#claims.addHandlers({
-      added: claimChanged,
-      updated: (claim, old) => {
-        if (!equalJson(claim.metadata.ownerReferences, old.metadata.ownerReferences)) claimChanged(claim);
-      },
-      deleted: claimChanged,
-    });
+    this.#claims.addHandlers({ added: claimChanged, updated: claimChanged, deleted: claimChanged });
   }
 
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
@@ -100,11 +96,8 @@ export class StatefulSetController extends KeyedLoop {
     const { resourceVersion } = statefulSet.metadata;
     if (!this.#expectations.satisfied(statefulSet) || this.#replacedVersions.get(key) === resourceVersion) return {};
     this.#replacedVersions.delete(key);
-    const claimed = await this.#owned.claim(
-      statefulSet,
-      signal,
-      (pod) => parsePodName(pod.metadata.name)?.set === name,
-    );
+    if (!this.#podControl.areClaimsCached(statefulSet)) return {};
+    const claimed = await this.#owned.claim(statefulSet, signal);
     const revisions = await this.#history.sync(statefulSet, signal);
     const observed = {
       statefulSet,
@@ -118,14 +111,21 @@ export class StatefulSetController extends KeyedLoop {
     const { done, errors } = await this.#applyPlan(statefulSet, batches, signal);
     const replaced = done.filter((action) => action.type === 'delete' && action.isForUpdate === true);
     const status = planStatus(observed, new Set(replaced.map(({ pod }) => pod)));
-    if (!semanticDeepEqual(status, statefulSet.status ?? {})) {
-      const options = { namespace, subresource: 'status', signal };
-      const updated = await unlessGone(client.update(statefulSets, { ...statefulSet, status }, options));
-      if (updated !== undefined && updated.metadata.resourceVersion !== resourceVersion)
-        this.#replacedVersions.set(key, resourceVersion);
+    try {
+      if (!semanticDeepEqual(status, statefulSet.status ?? {})) {
+        const options = { namespace, subresource: 'status', signal };
+        const updated = await unlessGone(client.update(statefulSets, { ...statefulSet, status }, options));
+        if (updated !== undefined && updated.metadata.resourceVersion !== resourceVersion)
+          this.#replacedVersions.set(key, resourceVersion);
+      }
+    } finally {
+      const live = new Set([
+        ...claimed.map(revisionOf),
+        observed.currentRevision.metadata.name,
+        revisions.update.metadata.name,
+      ]);
+      await this.#history.delete(planTruncation(revisions.all, live, statefulSet.spec?.revisionHistoryLimit), signal);
     }
-    const live = new Set([...claimed.map(revisionOf), status.currentRevision ?? '', status.updateRevision ?? '']);
-    await this.#history.delete(planTruncation(revisions.all, live, statefulSet.spec?.revisionHistoryLimit), signal);
     // A pod of another owner may have the name. It requeues the key when it is deleted, so that needs no retry.
     const failure = errors.find((error) => !isAlreadyExists(error) && !isNamespaceTerminating(error));
     if (failure !== undefined) throw failure;

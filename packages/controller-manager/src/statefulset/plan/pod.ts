@@ -24,6 +24,7 @@ export function podOf(
   const name = `${setName}-${ordinal}`;
   const volumes = volumesFor(statefulSet, name, template.spec?.volumes);
   const { labels, annotations, finalizers } = template.metadata ?? {};
+  const { subdomain: _, ...spec } = template.spec ?? { containers: [] };
   return {
     apiVersion: 'v1',
     kind: 'Pod',
@@ -38,7 +39,7 @@ export function podOf(
       ownerReferences: [newControllerRef(statefulSet, statefulSets)],
     },
     spec: {
-      ...(template.spec ?? { containers: [] }),
+      ...spec,
       hostname: name,
       ...(statefulSet.spec?.serviceName === undefined ? {} : { subdomain: statefulSet.spec.serviceName }),
       ...(volumes.length === 0 ? {} : { volumes }),
