@@ -1,0 +1,69 @@
+import { replicaSets } from '@naru/api';
+import { RestClient, type RestClientOptions } from '@naru/client';
+import { systemClock } from '@naru/component';
+import { eventually } from '@naru/testkit';
+
+const PERIOD_MS = 300;
+/** A control plane that takes longer to handle a change is behind. */
+const LATENCY_MS_MAX = 500;
+const POLL_MS = 50;
+
+const name = 'canary';
+const options = { namespace: 'default' };
+
+/** Keeps changing an empty ReplicaSet, to notice when the machine is too busy for the controllers to keep up. */
+export class Canary implements AsyncDisposable {
+  readonly #client: RestClient;
+  #changedAt: number | undefined;
+  #behindAt = 0;
+  #isStopped = false;
+  #running: Promise<void> | undefined;
+
+  private constructor(api: RestClientOptions) {
+    this.#client = new RestClient(api);
+  }
+
+  /** Resolves when the controllers run. */
+  static async start(api: RestClientOptions): Promise<Canary> {
+    const canary = new Canary(api);
+    const labels = { app: name };
+    const template = { metadata: { labels }, spec: { containers: [{ name, image: name }] } };
+    const spec = { replicas: 0, selector: { matchLabels: labels }, template };
+    await canary.#client.create(
+      replicaSets,
+      { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name }, spec },
+      options,
+    );
+    await eventually(async () => await canary.#hasObserved(1), { deadlineMs: 120_000 });
+    canary.#running = canary.#run();
+    return canary;
+  }
+
+  get behindAt(): number {
+    const nowMs = systemClock.now();
+    if (nowMs - (this.#changedAt ?? nowMs) > LATENCY_MS_MAX) this.#behindAt = nowMs;
+    return this.#behindAt;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+    await this.#client[Symbol.asyncDispose]();
+  }
+
+  async #hasObserved(generation: number): Promise<boolean> {
+    return (await this.#client.get(replicaSets, name, options)).status?.observedGeneration === generation;
+  }
+
+  async #run(): Promise<void> {
+    for (let generation = 2; !this.#isStopped; generation++) {
+      this.#changedAt = systemClock.now();
+      await this.#client.patch(replicaSets, name, 'merge', { spec: { minReadySeconds: generation } }, options);
+      do await systemClock.sleep(POLL_MS);
+      while (!this.#isStopped && !(await this.#hasObserved(generation)));
+      this.#behindAt = this.behindAt;
+      this.#changedAt = undefined;
+      await systemClock.sleep(PERIOD_MS);
+    }
+  }
+}

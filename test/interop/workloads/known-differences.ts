@@ -1,0 +1,71 @@
+/** The situations in which naru and Kubernetes 1.34 may rightly go different ways. */
+import { isBeingDeleted, type Pod, type StatefulSet } from '@naru/api';
+import { imageOf, type Objects } from './description.ts';
+
+interface Difference {
+  /** Upstream's objects before the move, when the clusters were still equal. */
+  readonly before: Objects;
+  readonly ours: Objects;
+  readonly upstream: Objects;
+  /** The lines that only one of them has. */
+  readonly lines: readonly string[];
+}
+
+export interface KnownDifference {
+  readonly reason: string;
+  /** `newer`: a change after 1.34. `chance`: two runs of upstream differ too. */
+  readonly why: 'newer' | 'chance';
+  readonly explains: (difference: Difference) => boolean;
+  /** What must still hold when the kubelets of both clusters have nothing left to do. */
+  readonly demands?: (ours: Objects, upstream: Objects) => boolean;
+}
+
+const templateOf = ({ workload }: Objects): string => imageOf(workload?.spec['template'] ?? {});
+const outdatedPods = (objects: Objects, template = templateOf(objects)): readonly Pod[] =>
+  objects.Pod.filter((pod) => imageOf(pod) !== template && !isBeingDeleted(pod));
+const isRolling = ({ workload }: Objects): boolean =>
+  (workload?.spec['updateStrategy'] as { readonly type?: string } | undefined)?.type === 'RollingUpdate';
+const goesAsFar = (ours: Objects, upstream: Objects): boolean =>
+  outdatedPods(upstream).length > 0 || outdatedPods(ours).length === 0;
+
+/** The clusters were equal once upstream had been made to sync. */
+export const LATE_SYNC = 'Upstream overlooks some changes of nodes, pods and scales until its next sync.';
+
+export const knownDifferences: readonly KnownDifference[] = [
+  {
+    reason:
+      'Since 1.37, a Parallel StatefulSet first replaces its outdated pods that are unavailable, and counts every unavailable pod against maxUnavailable.',
+    why: 'newer',
+    explains({ before, upstream }) {
+      const { spec, status } = (upstream.workload ?? {}) as StatefulSet;
+      const hasOutdated = [before, upstream].some((each) => outdatedPods(each, templateOf(upstream)).length > 0);
+      const isParallel = spec?.podManagementPolicy === 'Parallel' && isRolling(upstream);
+      return isParallel && hasOutdated && (status?.availableReplicas ?? 0) < (spec.replicas ?? 0);
+    },
+    demands: goesAsFar,
+  },
+  {
+    reason: 'Since 1.36, the deadline of a Job that is resumed starts anew.',
+    why: 'newer',
+    explains: ({ before, upstream }) =>
+      before.workload?.spec['suspend'] === true &&
+      upstream.workload?.spec['suspend'] === false &&
+      upstream.workload.spec['activeDeadlineSeconds'] !== undefined,
+  },
+  {
+    reason: "A DaemonSet's rollout takes the nodes in a random order, which shows if they are not alike.",
+    why: 'chance',
+    explains({ before, ours, upstream }) {
+      // The same pods must exist, but on any nodes.
+      const census = ({ Pod }: Objects): string =>
+        [templateOf(upstream), undefined]
+          .map(
+            (template) =>
+              Pod.filter((pod) => (template ?? imageOf(pod)) === imageOf(pod) && !isBeingDeleted(pod)).length,
+          )
+          .join();
+      const hadChoice = outdatedPods(before, templateOf(upstream)).length > 1 && outdatedPods(upstream).length > 0;
+      return upstream.kind === 'DaemonSet' && isRolling(upstream) && hadChoice && census(ours) === census(upstream);
+    },
+  },
+];
