@@ -1,4 +1,4 @@
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { findCondition, formatTime, hasFinalizer, jobs, pods, type Job, type Pod } from '@naru/api';
 import { backoffLeftMs, nextBackoff, noBackoff } from '../src/job/plan/backoff.ts';
 import { indexOf, IndexSet, parseIndexes } from '../src/job/plan/indexes.ts';
@@ -96,6 +96,11 @@ await t.test('runs `parallelism` pods at a time until `completions` have succeed
     await running.context.registry.metrics(),
     /job_controller_jobs_finished_total\{.*result="succeeded",reason="CompletionsReached"\} 1/u,
   );
+  for (const event of ['add', 'delete'])
+    t.match(
+      await running.context.registry.metrics(),
+      containing(`job_controller_terminated_pods_tracking_finalizer_total{event="${event}"} 3`),
+    );
 });
 
 await t.test('no work is done twice while the watch of Jobs is behind that of pods', async (t) => {
@@ -493,15 +498,36 @@ await t.test('a pod has finished when its last sidecar has', (t) => {
   t.end();
 });
 
-await t.test('a Job whose pods are refused retries every minute', async (t) => {
-  await using world = await JobWorld.start({ suspend: true });
-  const { running } = world;
-  refuse(running, 'POST');
-  await world.change({ suspend: false });
-  await running.clock.advance(700_000);
+/** Refuses the requests for pods with this method, and returns the seconds between them. */
+async function retryDelays(running: Running, refused: string, cause: () => Promise<unknown>): Promise<number[]> {
+  const times: number[] = [];
+  running.server.reactor = ({ method, path }, response) => {
+    if (method !== refused || !path.includes('/pods')) return false;
+    times.push(running.clock.now() / 1000);
+    return response.writeHead(403).end().writableEnded;
+  };
+  await cause();
+  await running.clock.advance(200_000);
   running.server.reactor = undefined;
-  await running.clock.advance(60_000);
-  t.equal((await world.active()).length, 1);
+  return times.slice(1).map((time, i) => time - (times[i] ?? 0));
+}
+
+await t.test('a refused pod creation is retried after a second, and at least every minute', async (t) => {
+  await using running = await Running.start((context) => [new JobController(context)]);
+  const { client, clock } = running;
+  const expected = [1, 2, 4, 8, 16, 32, 60, 60];
+  t.same(await retryDelays(running, 'POST', async () => await client.create(jobs, jobOf({}))), expected);
+  await clock.advance(62_000);
+  t.equal((await running.pods()).length, 1);
+  const scale = async () => await client.patch(jobs, 'j', 'merge', { spec: { parallelism: 2 } }, { namespace });
+  t.same(await retryDelays(running, 'POST', scale), expected, 'success resets the backoff');
+});
+
+await t.test("a refused removal of an orphan's finalizer is retried at least every minute", async (t) => {
+  await using running = await Running.start((context) => [new JobController(context)]);
+  const orphan = { ...pod('p'), metadata: { name: 'p', namespace, finalizers: [TRACKING_FINALIZER] } };
+  const create = async () => await running.client.create(pods, orphan);
+  t.same(await retryDelays(running, 'PATCH', create), [1, 2, 4, 8, 16, 32, 60, 60]);
 });
 
 await t.test('a Job whose pods are refused fails at its deadline', async (t) => {
@@ -545,4 +571,36 @@ await t.test('the pod of an unknown Job keeps the tracking finalizer until it is
   t.same(await names(), ['batch', 'custom']);
   for (const name of ['batch', 'custom']) await running.client.delete(pods, name, { namespace });
   t.same(await names(), ['custom'], 'a Job of another API group tracks its own pods');
+});
+
+await t.test('a status update is synced with the next batch, and a new generation at once', async (t) => {
+  await using world = await JobWorld.start({});
+  const { client, clock } = world.running;
+  await clock.advance(5000);
+  await client.patch(jobs, 'j', 'merge', { status: { active: 9 } }, { namespace, subresource: 'status' });
+  await clock.advance(999);
+  t.equal((await world.job()).status?.active, 9);
+  await clock.advance(1);
+  t.equal((await world.job()).status?.active, 1);
+  await client.patch(jobs, 'j', 'merge', { metadata: { generation: 2 }, spec: { parallelism: 2 } }, { namespace });
+  await clock.advance(1);
+  t.equal((await world.active()).length, 2);
+});
+
+await t.test("the sync metrics carry upstream's action", async (t) => {
+  await using world = await JobWorld.start({ backoffLimit: 1 });
+  const { running } = world;
+  const actionsUntil = async (ms: number): Promise<string[]> => {
+    await running.clock.advance(ms);
+    const text = await running.context.registry.getSingleMetricAsString('job_controller_job_syncs_total');
+    running.context.registry.resetMetrics();
+    return text.match(/(?<=action=")\w+/gu) ?? [];
+  };
+  t.same(await actionsUntil(5000), ['pods_created', 'tracking']);
+  for (const each of await world.active()) await running.end(each, 1);
+  t.same(await actionsUntil(5000), ['pods_created'], 'during the backoff');
+  await world.change({ suspend: true });
+  t.same(await actionsUntil(20_000), ['pods_deleted'], 'while suspended');
+  await world.change({ backoffLimit: 0 });
+  t.same(await actionsUntil(5000), ['reconciling'], 'once the outcome is decided');
 });

@@ -19,13 +19,13 @@ import {
 import { listAll, unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
-import { KeyedLoop } from '../keyed-loop.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 import { noBackoff, type Backoff } from './plan/backoff.ts';
 import { countPods, uidOf, type JobCount, type ObservedJob } from './plan/counting.ts';
 import { externalManagerOf, isFinished, isSuspended, TRACKING_FINALIZER, type JobStatus } from './plan.ts';
+import { JobLoop } from './job-loop.ts';
 import { JobMetrics, type SyncAction } from './metrics.ts';
 import { OrphanPods, removeTrackingFinalizer } from './orphan-pods.ts';
 import { completionOf, deadlineLeftMs, outcomeOf, type Outcome } from './plan/outcome.ts';
@@ -34,10 +34,8 @@ import { podOf } from './plan/pod.ts';
 import { planPods } from './plan/pods.ts';
 import { planSettled, planStatus, type JobProgress } from './plan/status.ts';
 
-/** Pod events within this period are batched into one sync (upstream's value). */
+/** Pod events and status updates within this period are batched into one sync (upstream's value). */
 const BATCH_MS = 1000;
-/** A sync that keeps failing, such as on an exceeded quota, is retried at least this often (upstream's value). */
-const RETRY_MS_MAX = 60_000;
 
 /** The pod creations and deletions of one sync. */
 interface PodChanges {
@@ -48,10 +46,10 @@ interface PodChanges {
   readonly error?: unknown;
 }
 
-const unchanged: PodChanges = { action: 'tracking', created: 0, deleted: [] };
+const unchanged: PodChanges = { action: 'reconciling', created: 0, deleted: [] };
 
 /** Runs the pods of Jobs until enough have succeeded or too many failed. */
-export class JobController extends KeyedLoop {
+export class JobController extends JobLoop {
   readonly #jobs: Informer<Job>;
   readonly #owned: OwnedPods<Job>;
   readonly #orphans: OrphanPods;
@@ -87,8 +85,9 @@ export class JobController extends KeyedLoop {
         if (manager !== undefined) this.#metrics.managedBy(manager);
         this.queue.add(keyOf(job));
       },
-      updated: (job) => {
-        this.queue.add(keyOf(job));
+      updated: (job, old) => {
+        if (job.metadata.generation === old.metadata.generation) this.queue.addAfter(keyOf(job), BATCH_MS, 'retry');
+        else this.queue.add(keyOf(job));
         if (isFinished(job)) this.#releasePods(job);
       },
       deleted: (job) => {
@@ -96,10 +95,17 @@ export class JobController extends KeyedLoop {
         this.#releasePods(job);
       },
     });
-    const seen = (pod: Stored<Pod>): void => {
-      if (!hasFinalizer(pod, TRACKING_FINALIZER)) this.#untracked.delete(uidOf(pod));
-    };
-    this.#owned.informer.addHandlers({ updated: seen, deleted: (pod) => this.#untracked.delete(uidOf(pod)) });
+    this.#owned.informer.addHandlers({
+      added: (pod) => this.#metrics.podChanged(undefined, pod),
+      updated: (pod, old) => {
+        this.#metrics.podChanged(old, pod);
+        if (!hasFinalizer(pod, TRACKING_FINALIZER)) this.#untracked.delete(uidOf(pod));
+      },
+      deleted: (pod) => {
+        this.#metrics.podChanged(pod, undefined);
+        this.#untracked.delete(uidOf(pod));
+      },
+    });
   }
 
   override start(signal: AbortSignal): void {
@@ -116,7 +122,7 @@ export class JobController extends KeyedLoop {
     for (const pod of this.#owned.of(job)) this.#orphans.check(pod);
   }
 
-  protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
+  protected override async sync(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { namespace, name } = splitKey(key);
     const job = this.#jobs.get(namespace, name);
     if (job === undefined) this.#expectations.forget(key);
@@ -130,18 +136,17 @@ export class JobController extends KeyedLoop {
     let action: SyncAction = 'reconciling';
     let failed = true;
     try {
-      const changes = await this.#sync(key, job, signal);
+      const changes = await this.#syncJob(key, job, signal);
       ({ action } = changes);
       if (changes.error !== undefined) throw changes.error;
       failed = false;
       return { requeueAfterMs: changes.requeueAfterMs };
     } finally {
-      if (failed) this.queue.addAfter(key, RETRY_MS_MAX, 'retry');
       this.#metrics.synced(job, { failed, action, seconds: (clock.monotonic() - startedMs) / 1000 });
     }
   }
 
-  async #sync(key: string, job: Stored<Job>, signal: AbortSignal): Promise<PodChanges> {
+  async #syncJob(key: string, job: Stored<Job>, signal: AbortSignal): Promise<PodChanges> {
     // Check expectations before listing pods. Otherwise a pod observed in between would be missed.
     const satisfied = this.#expectations.satisfied(job);
     const pods = await this.#owned.claim(job, signal);
@@ -181,13 +186,16 @@ export class JobController extends KeyedLoop {
   /** Deletes the active pods of a Job whose outcome is decided. They keep their finalizer, so they are still counted. */
   async #deleteActive(key: string, job: Stored<Job>, { active }: JobCount, signal: AbortSignal): Promise<PodChanges> {
     const { done, error } = await this.#podControl.delete(job, key, active, signal);
-    return { action: 'pods_deleted', created: 0, deleted: done, error };
+    return { ...unchanged, deleted: done, error };
   }
 
   async #managePods(key: string, observed: ObservedJob, count: JobCount, signal: AbortSignal): Promise<PodChanges> {
     const { job } = observed;
     const { create, remove, requeueAfterMs } = planPods(observed, count);
-    if (create.length + remove.length === 0) return { ...unchanged, requeueAfterMs };
+    if (create.length + remove.length === 0) {
+      if (isSuspended(job)) return { ...unchanged, action: 'pods_deleted' };
+      return { ...unchanged, action: requeueAfterMs === undefined ? 'tracking' : 'pods_created', requeueAfterMs };
+    }
     if (remove.length === 0 && (await this.#isOutdated(key, observed, signal)))
       return { ...unchanged, requeueAfterMs: BATCH_MS };
     this.#podControl.expect(job, { create: create.length, remove });

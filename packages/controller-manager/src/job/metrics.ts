@@ -1,7 +1,8 @@
-import type { Job, Stored } from '@naru/api';
+import { hasFinalizer, type Job, type Pod, type Stored } from '@naru/api';
 import { Counter, Histogram, type Registry } from 'prom-client';
+import { isPodTerminal } from '../pod/plan/pod-state.ts';
 import { parseIndexes } from './plan/indexes.ts';
-import { completionsOf, countsPerIndex, isIndexed, type JobStatus } from './plan.ts';
+import { completionsOf, countsPerIndex, isIndexed, TRACKING_FINALIZER, type JobStatus } from './plan.ts';
 import type { Outcome } from './plan/outcome.ts';
 
 /** The `action` label of the sync metrics: the main work that a sync did. */
@@ -16,6 +17,7 @@ export class JobMetrics {
   readonly #indexesFinished: Counter<'status' | 'backoffLimit'>;
   readonly #policyActions: Counter<'action'>;
   readonly #podsCreated: Counter<'reason' | 'status'>;
+  readonly #terminatedTracked: Counter<'event'>;
   readonly #external: Counter<'controller_name'>;
 
   constructor(registry: Registry) {
@@ -58,6 +60,12 @@ export class JobMetrics {
       labelNames: ['reason', 'status'],
       registers,
     });
+    this.#terminatedTracked = new Counter({
+      name: 'job_controller_terminated_pods_tracking_finalizer_total',
+      help: 'Number of pods that became (add) or ceased to be (delete) terminated pods with the tracking finalizer.',
+      labelNames: ['event'],
+      registers,
+    });
     this.#external = new Counter({
       name: 'job_controller_jobs_by_external_controller_total',
       help: 'Number of Jobs managed by an external controller, by controller name.',
@@ -92,6 +100,13 @@ export class JobMetrics {
     const size = ({ failedIndexes }: JobStatus): number => parseIndexes(failedIndexes, completionsOf(job)).size;
     const failedIndexes = next.failedIndexes === old.failedIndexes ? 0 : size(next) - size(old);
     if (failedIndexes > 0) this.#indexesFinished.inc({ status: 'failed', backoffLimit }, failedIndexes);
+  }
+
+  podChanged(old: Pod | undefined, next: Pod | undefined): void {
+    const [was, is] = [old, next].map(
+      (pod) => pod !== undefined && isPodTerminal(pod) && hasFinalizer(pod, TRACKING_FINALIZER),
+    );
+    if (was !== is) this.#terminatedTracked.inc({ event: is === true ? 'add' : 'delete' });
   }
 
   policyMatched(action: string): void {

@@ -15,14 +15,14 @@ import {
 } from '@naru/api';
 import { unlessGone, type Informer, type Lister } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
-import { KeyedLoop } from '../keyed-loop.ts';
+import { JobLoop } from './job-loop.ts';
 import { externalManagerOf, isFinished, TRACKING_FINALIZER } from './plan.ts';
 
 /**
  * Removes the tracking finalizer from pods whose Job is deleted, is finished or has released them. No Job counts these pods, so
  * the finalizer would block their deletion forever.
  */
-export class OrphanPods extends KeyedLoop {
+export class OrphanPods extends JobLoop {
   readonly #jobs: Lister<Job>;
   readonly #pods: Informer<Pod>;
 
@@ -42,7 +42,7 @@ export class OrphanPods extends KeyedLoop {
     if (this.#isOrphan(pod)) this.queue.add(keyOf(pod));
   }
 
-  protected override async reconcile(key: string, signal: AbortSignal): Promise<void> {
+  protected override async sync(key: string, signal: AbortSignal): Promise<void> {
     const { namespace, name } = splitKey(key);
     const pod = this.#pods.get(namespace, name);
     if (pod !== undefined && this.#isOrphan(pod)) await removeTrackingFinalizer(this.context, pod, signal);
