@@ -11,6 +11,7 @@ const concurrentSyncs = {
   cronJob: 5,
   daemonSet: 2,
   deployment: 5,
+  disruption: 1,
   endpoint: 5,
   ephemeralVolume: 5,
   garbageCollector: 20,

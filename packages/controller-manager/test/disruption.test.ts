@@ -13,6 +13,7 @@ import {
 import { settle } from '@naru/testkit';
 import { DisruptionController } from '../src/disruption/disruption-controller.ts';
 import { planDisruption } from '../src/disruption/plan.ts';
+import { defaultOptions } from '../src/options.ts';
 import { pod } from './pods.ts';
 import { Running, serveDiscovery } from './running.ts';
 
@@ -112,7 +113,10 @@ await t.test('a ReplicaSet gives its own scale unless an existing Deployment con
     name,
     namespace,
     labels,
-    ownerReferences: [{ apiVersion: 'apps/v1', kind, name: owner, uid, controller: true }],
+    // A restored object can still name the group that once served these kinds.
+    ownerReferences: [
+      { apiVersion: name === 'd' ? 'extensions/v1beta1' : 'apps/v1', kind, name: owner, uid, controller: true },
+    ],
   });
   const spec = { selector: {}, template: {} };
   const web = await client.create(deployments, {
@@ -125,6 +129,7 @@ await t.test('a ReplicaSet gives its own scale unless an existing Deployment con
     owned('a', 'Deployment', 'web', web.metadata.uid),
     owned('b', 'Deployment', 'gone', 'x'),
     owned('c', 'Rollout', 'web', 'y'),
+    owned('d', 'Deployment', 'web', web.metadata.uid),
   ]) {
     const { name } = metadata;
     const set = await client.create(replicaSets, {
@@ -228,4 +233,12 @@ await t.test('disruptionsAllowed follows from minAvailable, maxUnavailable and t
     'only a recent eviction of an existing pod stays in disruptedPods',
   );
   t.end();
+});
+
+await t.test('a second worker syncs a budget while another waits for the API server', async (t) => {
+  const concurrentSyncs = { ...defaultOptions.concurrentSyncs, disruption: 2 };
+  await using running = await Running.start((context) => [new DisruptionController(context)], { concurrentSyncs });
+  running.server.reactor = ({ path }) => path.endsWith('/slow/status');
+  for (const name of ['slow', 'quick']) await addBudget(running, name, { minAvailable: 1 });
+  t.match(await statusOf(running, 'quick'), { desiredHealthy: 1 });
 });

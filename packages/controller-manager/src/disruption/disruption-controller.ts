@@ -51,7 +51,7 @@ export class DisruptionController extends KeyedLoop {
   readonly #cleaner: StaleConditionCleaner;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'disruption' });
+    super(context, { name: 'disruption', workers: context.options.concurrentSyncs.disruption });
     this.#recorder = context.recorder('controllermanager');
     this.#cleaner = new StaleConditionCleaner(context);
     this.#scales = new ScaleClient(context.client);
@@ -165,6 +165,7 @@ export class DisruptionController extends KeyedLoop {
     const scale = (object: Scaled | undefined): Scale | undefined =>
       object?.metadata.uid === uid ? { uid, replicas: object.spec?.replicas ?? 1 } : undefined;
     switch (`${parseApiVersion(apiVersion).group}/${kind}`) {
+      case 'extensions/ReplicaSet':
       case 'apps/ReplicaSet': {
         const replicaSet = this.#replicaSets.get(namespace, name);
         if (replicaSet?.metadata.uid !== uid) return undefined;
@@ -172,6 +173,7 @@ export class DisruptionController extends KeyedLoop {
         const owner = controllerOf(replicaSet);
         return (owner?.kind === 'Deployment' ? this.#cachedScale(namespace, owner) : undefined) ?? scale(replicaSet);
       }
+      case 'extensions/Deployment':
       case 'apps/Deployment':
         return scale(this.#deployments.get(namespace, name));
       case 'apps/StatefulSet':
