@@ -481,3 +481,12 @@ await t.test('truncation leaves each subset of the Endpoints its share', (t) => 
   }
   t.end();
 });
+
+await t.test("a pod's IPv6 address is published in canonical form", (t) => {
+  const web = service({ clusterIP: 'fd00::1' });
+  const pods = [pod('1', { ip: 'FD08::5678:0000:0000:9abc:def0' })];
+  const ip = 'fd08::5678:0:0:9abc:def0';
+  t.match(new Slices().sync(pods, { service: web }).create, [{ endpoints: [{ addresses: [ip] }] }]);
+  t.match(planEndpoints(web, pods, undefined), { endpoints: { subsets: [{ addresses: [{ ip }] }] } });
+  t.end();
+});

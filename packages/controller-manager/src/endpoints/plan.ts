@@ -1,10 +1,8 @@
 /** The Endpoints of a Service: its pods' addresses, grouped by the ports that they share. */
 import {
   clusterIPsOf,
-  findOfFamily,
   isBeingDeleted,
   namespaceOf,
-  podIPsOf,
   wellKnownLabels,
   type Endpoints,
   type Pod,
@@ -12,7 +10,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
-import { addressTypes, endpointPorts, type EndpointPort } from '../endpointslice/plan.ts';
+import { addressOf, addressTypes, endpointPorts, type EndpointPort } from '../endpointslice/plan.ts';
 import { withTriggerTime } from '../endpointslice/trigger-times.ts';
 import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 
@@ -78,7 +76,7 @@ function sorted(subsets: readonly Subset[]): string[] {
 
 function entryOf(service: Stored<Service>, pod: Stored<Pod>): Entry | undefined {
   const tolerant = service.spec?.publishNotReadyAddresses === true;
-  const ip = findOfFamily(podIPsOf(pod), addressTypes(service)[0] ?? 'IPv4');
+  const ip = addressOf(pod, addressTypes(service)[0] ?? 'IPv4');
   if (ip === undefined || isPodTerminal(pod) || (isBeingDeleted(pod) && !tolerant)) return undefined;
   const { name, uid } = pod.metadata;
   const namespace = namespaceOf(pod);

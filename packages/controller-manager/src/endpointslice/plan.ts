@@ -4,9 +4,11 @@ import {
   controllerOf,
   familyOf,
   findOfFamily,
+  formatIp,
   isBeingDeleted,
   longRunningContainers,
   newControllerRef,
+  parseIp,
   podIPsOf,
   semanticDeepEqual,
   services,
@@ -300,10 +302,17 @@ export function portsKey(ports: readonly EndpointPort[]): string {
     .join();
 }
 
+/** The pod's IP of this family in canonical form. The pod's status may spell an IPv6 address in any way. */
+export function addressOf(pod: Pod, type: AddressType): string | undefined {
+  const text = findOfFamily(podIPsOf(pod), type);
+  const ip = text === undefined || type === 'IPv4' ? undefined : parseIp(text);
+  return ip === undefined ? text : formatIp(ip);
+}
+
 /** The pod's endpoint, or undefined if the pod is terminal, or lacks its Node or an IP of this family. */
 function endpointOf(observed: ObservedService, pod: Stored<Pod>, type: AddressType): Endpoint | undefined {
   const { service, nodeOf } = observed;
-  const address = findOfFamily(podIPsOf(pod), type);
+  const address = addressOf(pod, type);
   if (address === undefined || isPodTerminal(pod) || lacksNode(observed, pod)) return undefined;
   const { name, namespace, uid, deletionTimestamp } = pod.metadata;
   const serving = isPodReady(pod);
