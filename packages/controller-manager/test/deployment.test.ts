@@ -4,7 +4,7 @@ import { propertyRuns } from '@naru/testkit/scale';
 import { findCondition, formatTime, type Deployment, type ReplicaSet, type Stored } from '@naru/api';
 import { planDeployment, type DeploymentPlan } from '../src/deployment/plan.ts';
 import { equalIgnoreHash, templateHash } from '../src/deployment/plan/revision.ts';
-import { planScaling } from '../src/deployment/plan/scaling.ts';
+import { isScalingEvent, planScaling } from '../src/deployment/plan/scaling.ts';
 
 type Spec = NonNullable<Deployment['spec']>;
 
@@ -563,5 +563,47 @@ await t.test('the rollback annotation restores the template and annotations of a
       'deployment.kubernetes.io/revision': image === 'v3' ? '3' : '4',
     });
   }
+  t.end();
+});
+
+await t.test('a terminating Deployment syncs its revision, but scales nothing', (t) => {
+  const world = new World();
+  for (const image of ['v1', 'v2']) {
+    world.change({ template: template(image) });
+    world.settle();
+  }
+  world.change({ template: template('v1') });
+  world.deployment.metadata.deletionTimestamp = formatTime(world.nowMs);
+  t.equal(world.sync().revision, '3');
+  t.equal(world.revisionOf('v1'), '3');
+  t.same(world.sizes, { v1: 0, v2: 3 });
+  t.end();
+});
+
+await t.test('a desired-replicas annotation beyond int32 is ignored', (t) => {
+  const world = new World();
+  world.settle();
+  for (const [desired, isEvent] of [
+    [2 ** 31 - 1, true],
+    [2 ** 31, false],
+  ] as const) {
+    const annotations = { 'deployment.kubernetes.io/desired-replicas': String(desired) };
+    const all = world.replicaSets.map((each) => ({ ...each, metadata: { ...each.metadata, annotations } }));
+    t.equal(isScalingEvent(world.deployment, all), isEvent, String(desired));
+  }
+  t.end();
+});
+
+await t.test('at zero replicas, an empty new ReplicaSet is saturated, and the old ones are scaled down', (t) => {
+  const sized = (name: string, replicas: number): Stored<ReplicaSet> => ({
+    apiVersion: 'apps/v1',
+    kind: 'ReplicaSet',
+    metadata: { name, uid: name, annotations: { 'deployment.kubernetes.io/desired-replicas': String(replicas) } },
+    spec: { replicas, selector: {} },
+    status: { replicas },
+  });
+  // Recreate has no proportional scaling, which would give the same sizes.
+  const stopped = deployment({ replicas: 0, strategy: { type: 'Recreate' } });
+  t.match(planScaling(stopped, sized('v3', 0), [sized('v1', 1), sized('v2', 2)]), [{ size: 0 }, { size: 0 }]);
   t.end();
 });

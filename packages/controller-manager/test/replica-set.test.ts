@@ -508,3 +508,29 @@ await t.test('a refused deletion is reported, and its retries do not delay avail
     conditions: [{ reason: 'FailedDelete', message: 'unable to delete pods: denied' }],
   });
 });
+
+await t.test("a node's related pods are those that the selectors match, whatever controls them", async (t) => {
+  const deployment = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web', uid: 'd', controller: true };
+  const other = pod('other');
+  other.metadata.ownerReferences = [{ ...deployment, kind: 'StatefulSet', uid: 's' }];
+  const own = [pod('a'), pod('b', { node: 'n2', restarts: 1 }), pod('c', { node: 'n3' })];
+  await using running = await startWith([...own, other], [deployment]);
+  await changeSpec(running, { replicas: 2 });
+  t.same(
+    (await running.pods()).map(({ metadata }) => metadata.name),
+    ['b', 'c', 'other'],
+  );
+});
+
+await t.test('a template without labels gets no pods', async (t) => {
+  await using running = await Running.start((context) => [new ReplicaSetController(context, replicaSetKind, 1)]);
+  const selector = { matchExpressions: [{ key: 'app', operator: 'DoesNotExist' }] };
+  await running.client.create(replicaSets, { ...replicaSet, spec: { replicas: 3, selector, template: {} } });
+  await settle();
+  t.same(await running.pods(), []);
+  t.match((await running.client.get(replicaSets, 'web', inDefault)).status?.conditions, [
+    { type: 'ReplicaFailure', reason: 'FailedCreate', message: 'unable to create pods, no labels' },
+  ]);
+  await changeSpec(running, { template: { metadata: { labels: { tier: 'web' } } } });
+  t.equal((await running.pods()).length, 3);
+});

@@ -40,6 +40,10 @@ export class PodControl {
   /** Creates the pods in slow-start batches, which limits the number of requests if the API server rejects them. */
   async create(owner: KubeObject, key: string, wanted: readonly Pod[], signal: AbortSignal): Promise<PodWrites> {
     const done: Stored<Pod>[] = [];
+    if (wanted.some(({ metadata }) => Object.keys(metadata.labels ?? {}).length === 0)) {
+      this.#expectations.creationObserved(key, wanted.length);
+      return { done, error: new Error('unable to create pods, no labels') };
+    }
     let next = 0;
     const { skipped, error } = await slowStartBatch(wanted.length, async () => {
       const pod = wanted[next++];

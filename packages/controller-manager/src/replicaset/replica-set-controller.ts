@@ -11,7 +11,7 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
@@ -99,11 +99,11 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     else this.queue.addAfter(key, delayMs, 'retry');
   }
 
-  protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
+  protected override async reconcile(key: string, signal: AbortSignal): Promise<void> {
     this.#newlyReady.delete(key);
     const { namespace, name } = splitKey(key);
     const owner = this.#owners.get(namespace, name);
-    if (owner === undefined) return {};
+    if (owner === undefined) return;
     const satisfied = this.#expectations.satisfied(owner);
     const view = this.#kind.view(owner);
     const active = await this.#owned.claim(owner, signal, isPodActive);
@@ -114,16 +114,15 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
           .length
       : undefined;
     const nowMs = this.context.clock.now();
+    // This holds even if the sync fails: the retry of a lasting failure, such as an exceeded quota, can be minutes away.
+    const availableInMs = availabilityRequeueMs(view, active, nowMs);
+    if (availableInMs !== undefined) this.queue.addAfter(key, availableInMs);
     const status = planStatus(view, { active, terminating }, failure, { ms: nowMs, time: formatTime(nowMs) });
     if (status !== view.status) {
       const options = { namespace, subresource: 'status', signal };
       await unlessGone(this.context.client.update(this.#kind.resource, this.#kind.withStatus(owner, status), options));
     }
-    const requeueAfterMs = availabilityRequeueMs(view, active, nowMs);
-    if (failure === undefined) return { requeueAfterMs };
-    // The retry of a lasting failure, such as an exceeded quota, can be minutes away.
-    if (requeueAfterMs !== undefined) this.queue.addAfter(key, requeueAfterMs);
-    throw failure.error;
+    if (failure !== undefined) throw failure.error;
   }
 
   async #manageReplicas(

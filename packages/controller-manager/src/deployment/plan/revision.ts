@@ -78,7 +78,7 @@ export function parseRevision(text: string): bigint | undefined {
   return BigInt.asIntN(64, revision) === revision ? revision : undefined;
 }
 
-function revisionOf({ metadata }: Named<ReplicaSet>): bigint {
+export function revisionOf({ metadata }: Named<ReplicaSet>): bigint {
   return parseRevision(metadata.annotations?.[REVISION] ?? '') ?? 0n;
 }
 

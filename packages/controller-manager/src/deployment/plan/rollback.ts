@@ -1,6 +1,6 @@
 /** Rollbacks that an annotation requests. It replaced `spec.rollbackTo` of extensions/v1beta1. */
 import type { Deployment, Named, ReplicaSet, Stored } from '@naru/api';
-import { equalIgnoreHash, notCopied, parseRevision, REVISION, ROLLBACK_TO, withoutHash } from './revision.ts';
+import { equalIgnoreHash, notCopied, parseRevision, revisionOf, ROLLBACK_TO, withoutHash } from './revision.ts';
 
 export interface Rollback {
   /** The Deployment to write, without the request. */
@@ -24,7 +24,7 @@ export function planRollback(
     deployment: { ...deployment, metadata: { ...metadata, annotations } },
     event: { type: 'Warning', reason, message },
   });
-  const revisions = all.map((each) => parseRevision(each.metadata.annotations?.[REVISION] ?? '') ?? 0n);
+  const revisions = all.map(revisionOf);
   const revision = requested === 0n ? (revisions.toSorted((a, b) => Number(b - a))[1] ?? 0n) : requested;
   if (revision === 0n) return refuse('DeploymentRollbackRevisionNotFound', 'Unable to find last revision.');
   const target = all[revisions.indexOf(revision)];
