@@ -10,11 +10,12 @@ const BUDGET_BYTES = 3 * READ_AHEAD_BYTES;
 
 /** A client with endless input, and a program that reads only what the test reads from `stdin`. */
 function session(budget = { bytes: BUDGET_BYTES }, clock = new VirtualClock()) {
-  const client = { isPaused: false, sentBytes: 0, pongs: 0 };
+  const client = { isPaused: false, sentBytes: 0, pings: 0, pongs: 0 };
   const stdin = new PassThrough({ highWaterMark: 1 });
   const socket = {
     pause: () => void (client.isPaused = true),
     resume: () => void (client.isPaused = false),
+    ping: () => void (client.pings += 1),
     pong: () => void (client.pongs += 1),
   };
   const queue = new InputQueue({ socket, stdin, budget, clock });
@@ -29,7 +30,7 @@ function session(budget = { bytes: BUDGET_BYTES }, clock = new VirtualClock()) {
 await t.test('input is read ahead of a stalled program, with pongs, until the budget is used up', async (t) => {
   const { client, stdin, queue, budget, step } = session();
   for (let i = 0; i < 10; i++) await step();
-  t.match(client, { isPaused: true, pongs: 4 });
+  t.match(client, { isPaused: true, pongs: 4, pings: 6 }, 'then pings detect a disconnect');
   t.ok(client.sentBytes > 0.9 * BUDGET_BYTES && client.sentBytes <= BUDGET_BYTES + MESSAGE.length);
   queue.end();
   t.equal((await text(stdin)).length, client.sentBytes, 'all input precedes its end');

@@ -22,7 +22,7 @@ export interface InputBudget {
 }
 
 interface InputQueueOptions {
-  readonly socket: Pick<WebSocket, 'pause' | 'resume' | 'pong'>;
+  readonly socket: Pick<WebSocket, 'pause' | 'resume' | 'ping' | 'pong'>;
   readonly stdin: Writable;
   readonly budget: InputBudget;
   readonly clock: Clock;
@@ -105,6 +105,8 @@ export class InputQueue implements Disposable {
       if (!this.#isFull()) socket.resume();
     }
     if (readsAhead || this.#hasRead) socket.pong();
+    // A paused socket notices only by a write that its client has gone. Until then, the session would keep its part of the budget.
+    else if (isFull) socket.ping();
     this.#cancelTimer = isFull || this.#hasRead ? clock.after(READ_AHEAD_MS, () => this.#tick()) : undefined;
     this.#hasRead = false;
   }
