@@ -26,6 +26,8 @@ export interface ControllerOptions {
    * given the triggering event. If it rejects, the key is requeued with exponential backoff.
    */
   reconcile(key: string, context: { readonly signal: AbortSignal }): Promise<ReconcileResult | void>;
+  /** The first and the longest delay before the retry of a failed key. Default: the work queue's. */
+  readonly backoff?: { readonly baseDelayMs: number; readonly maxDelayMs: number };
   readonly logger: Logger;
   readonly clock?: Clock;
   /** Receives the `workqueue_*` metrics. */
@@ -41,8 +43,12 @@ export class Controller implements AsyncDisposable {
 
   constructor(options: ControllerOptions) {
     this.#options = options;
-    const { name, registry, clock = systemClock } = options;
-    this.queue = new WorkQueue<string>({ clock, metrics: registry && new WorkQueueMetrics({ registry, name, clock }) });
+    const { name, registry, backoff, clock = systemClock } = options;
+    this.queue = new WorkQueue<string>({
+      ...backoff,
+      clock,
+      metrics: registry && new WorkQueueMetrics({ registry, name, clock }),
+    });
   }
 
   get name(): string {

@@ -1,4 +1,4 @@
-import { Controller, type ReconcileResult } from '@naru/client';
+import { Controller, type ControllerOptions, type ReconcileResult } from '@naru/client';
 import type { WorkQueue } from '@naru/component';
 import type { ControllerContext, ControlLoop } from './controller-context.ts';
 
@@ -16,7 +16,7 @@ export abstract class KeyedLoop implements ControlLoop {
   /** The monotonic time before which `enqueuePaced` starts no sync, by key. */
   readonly #pausedUntilMs = new Map<string, number>();
 
-  constructor(context: ControllerContext, options: { readonly name: string; readonly workers?: number }) {
+  constructor(context: ControllerContext, options: Pick<ControllerOptions, 'name' | 'workers' | 'backoff'>) {
     this.context = context;
     this.#controller = new Controller({
       ...options,

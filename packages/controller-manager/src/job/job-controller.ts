@@ -19,15 +19,15 @@ import {
 import { listAll, unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
+import { KeyedLoop } from '../keyed-loop.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 import { noBackoff, type Backoff } from './plan/backoff.ts';
 import { countPods, uidOf, type JobCount, type ObservedJob } from './plan/counting.ts';
 import { externalManagerOf, isFinished, isSuspended, TRACKING_FINALIZER, type JobStatus } from './plan.ts';
-import { JobLoop } from './job-loop.ts';
 import { JobMetrics, type SyncAction } from './metrics.ts';
-import { OrphanPods, removeTrackingFinalizer } from './orphan-pods.ts';
+import { OrphanPods, removeTrackingFinalizer, retryBackoff } from './orphan-pods.ts';
 import { completionOf, deadlineLeftMs, outcomeOf, type Outcome } from './plan/outcome.ts';
 import { matchPodFailurePolicy } from './plan/pod-failure-policy.ts';
 import { podOf } from './plan/pod.ts';
@@ -49,7 +49,7 @@ interface PodChanges {
 const unchanged: PodChanges = { action: 'reconciling', created: 0, deleted: [] };
 
 /** Runs the pods of Jobs until enough have succeeded or too many failed. */
-export class JobController extends JobLoop {
+export class JobController extends KeyedLoop {
   readonly #jobs: Informer<Job>;
   readonly #owned: OwnedPods<Job>;
   readonly #orphans: OrphanPods;
@@ -64,7 +64,7 @@ export class JobController extends JobLoop {
   readonly #metrics: JobMetrics;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'job', workers: context.options.concurrentSyncs.job });
+    super(context, { name: 'job', workers: context.options.concurrentSyncs.job, backoff: retryBackoff });
     this.#recorder = context.recorder('job-controller');
     this.#metrics = new JobMetrics(context.registry);
     this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
@@ -122,7 +122,7 @@ export class JobController extends JobLoop {
     for (const pod of this.#owned.of(job)) this.#orphans.check(pod);
   }
 
-  protected override async sync(key: string, signal: AbortSignal): Promise<ReconcileResult> {
+  protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { namespace, name } = splitKey(key);
     const job = this.#jobs.get(namespace, name);
     if (job === undefined) this.#expectations.forget(key);

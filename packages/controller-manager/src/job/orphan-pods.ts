@@ -15,19 +15,22 @@ import {
 } from '@naru/api';
 import { unlessGone, type Informer, type Lister } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
-import { JobLoop } from './job-loop.ts';
+import { KeyedLoop } from '../keyed-loop.ts';
 import { externalManagerOf, isFinished, TRACKING_FINALIZER } from './plan.ts';
+
+/** The backoff of the Job controller's queues after a failed sync, such as on an exceeded quota (upstream's values). */
+export const retryBackoff = { baseDelayMs: 1000, maxDelayMs: 60_000 } as const;
 
 /**
  * Removes the tracking finalizer from pods whose Job is deleted, is finished or has released them. No Job counts these pods, so
  * the finalizer would block their deletion forever.
  */
-export class OrphanPods extends JobLoop {
+export class OrphanPods extends KeyedLoop {
   readonly #jobs: Lister<Job>;
   readonly #pods: Informer<Pod>;
 
   constructor(context: ControllerContext, jobs: Lister<Job>, informer: Informer<Pod>) {
-    super(context, { name: 'job_orphan_pod' });
+    super(context, { name: 'job_orphan_pod', backoff: retryBackoff });
     this.#jobs = jobs;
     this.#pods = informer;
     // A new pod can be observed before its Job. If the Job is really gone, the garbage collector deletes or orphans the pod.
@@ -42,7 +45,7 @@ export class OrphanPods extends JobLoop {
     if (this.#isOrphan(pod)) this.queue.add(keyOf(pod));
   }
 
-  protected override async sync(key: string, signal: AbortSignal): Promise<void> {
+  protected override async reconcile(key: string, signal: AbortSignal): Promise<void> {
     const { namespace, name } = splitKey(key);
     const pod = this.#pods.get(namespace, name);
     if (pod !== undefined && this.#isOrphan(pod)) await removeTrackingFinalizer(this.context, pod, signal);
