@@ -7,6 +7,12 @@ export const knownDifferences: readonly KnownDifference[] = [
     at: /\.status\.terminatingReplicas$/u,
   },
   {
+    reason: "Since 1.37, the verbs in a StatefulSet's events are capitalized.",
+    why: 'newer',
+    request: /: Event StatefulSet \S+ Successful\w+: (?:[Cc]reate|[Dd]elete) /u,
+    at: /^told$/u,
+  },
+  {
     reason: 'Since 1.36, suspending a Job clears its start time.',
     why: 'newer',
     request: /: Job \S*to-be-suspended/u,

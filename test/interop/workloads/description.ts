@@ -73,7 +73,7 @@ export class Description {
 
   get lines(): readonly string[] {
     const { workload } = this.#objects;
-    // Upstream may recreate a revision that the garbage collector has just deleted.
+    // During a deletion, upstream may recreate a revision that the garbage collector has just deleted.
     const ControllerRevision =
       workload !== undefined && isBeingDeleted(workload) ? [] : this.#objects.ControllerRevision;
     const { ReplicaSet, Pod, PersistentVolumeClaim, PodDisruptionBudget, Node } = this.#objects;
@@ -141,7 +141,9 @@ export class Description {
 
   #workloadLine(workload: Workload): string {
     const status = this.#status(workload);
-    const named = (field: string): Spec => ({ [field]: this.#name(status[field] as string | undefined) });
+    const named = (field: string): Spec => ({
+      [field]: isBeingDeleted(workload) ? undefined : this.#name(status[field] as string | undefined),
+    });
     const all = { ...this.#metadata(workload), ...status, ...named('currentRevision'), ...named('updateRevision') };
     return `${this.#objects.kind} ${NAME}: ${fields(all)}`;
   }

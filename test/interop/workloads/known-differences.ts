@@ -1,5 +1,5 @@
 /** The situations in which naru and Kubernetes 1.34 may rightly go different ways. */
-import { isBeingDeleted, type Pod, type StatefulSet } from '@naru/api';
+import { controllerOf, isBeingDeleted, type Pod, type StatefulSet } from '@naru/api';
 import { imageOf, type Objects } from './description.ts';
 
 interface Difference {
@@ -51,6 +51,19 @@ export const knownDifferences: readonly KnownDifference[] = [
       before.workload?.spec['suspend'] === true &&
       upstream.workload?.spec['suspend'] === false &&
       upstream.workload.spec['activeDeadlineSeconds'] !== undefined,
+  },
+  {
+    reason: "A budget fails to sync while a pod outlives its ReplicaSet, but the ReplicaSet's deletion causes no sync.",
+    why: 'chance',
+    explains: ({ upstream: { kind, Pod, ReplicaSet }, lines }) =>
+      kind === 'Deployment' &&
+      lines.every((line) => line.startsWith('PodDisruptionBudget')) &&
+      lines.some((line) => line.includes('SyncFailed')) &&
+      Pod.some(
+        (pod) =>
+          controllerOf(pod) !== undefined &&
+          !ReplicaSet.some(({ metadata }) => metadata.uid === controllerOf(pod)?.uid),
+      ),
   },
   {
     reason: "A DaemonSet's rollout takes the nodes in a random order, which shows if they are not alike.",
