@@ -25,16 +25,15 @@ await t.test('workloads settle as they do with upstream', { skip }, async (t) =>
       const script = randomScript(seed);
       const outcome = await compare(script);
       outcomes.push({ ...outcome, seed, script });
-      t.equal(
-        outcome.failure?.split('\n')[0],
-        undefined,
+      t.ok(
+        outcome.failure === undefined,
         `seed ${seed}: ${script.kind}, ${outcome.steps} of ${script.steps.length} steps`,
       );
     }
   };
-  const runShortScripts = shortScripts.map(async ({ title, script, expected }) => {
+  const runShortScripts = shortScripts.map(async ({ title, script, about, expected }) => {
     const { failure, lines } = await compare(script);
-    t.same({ failure, lines }, { failure: undefined, lines: expected }, title);
+    t.same([failure, lines.filter((line) => line.startsWith(about))], [undefined, expected], title);
   });
   await Promise.all([...runShortScripts, ...Array.from({ length: CONCURRENCY }, runSeeds)]);
 

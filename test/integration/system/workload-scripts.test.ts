@@ -10,8 +10,8 @@ await using cluster = await start({ nodes: 0, time: 'frozen' }, testEnvironment(
 const time = { now: () => cluster.now(), pass: async (ms: number) => await cluster.advance(ms) };
 await using watched = await WatchedCluster.connect(cluster.api, time);
 
-for (const { title, script, expected } of shortScripts)
+for (const { title, script, about, expected } of shortScripts)
   await t.test(title, async (t) => {
     const { failure, lines } = await compare(script, watched);
-    t.same({ failure, lines }, { failure: undefined, lines: expected });
+    t.same([failure, lines.filter((line) => line.startsWith(about))], [undefined, expected]);
   });

@@ -25,8 +25,17 @@ const outdatedPods = (objects: Objects, template = templateOf(objects)): readonl
   objects.Pod.filter((pod) => imageOf(pod) !== template && !isBeingDeleted(pod));
 const isRolling = ({ workload }: Objects): boolean =>
   (workload?.spec['updateStrategy'] as { readonly type?: string } | undefined)?.type === 'RollingUpdate';
-const goesAsFar = (ours: Objects, upstream: Objects): boolean =>
-  outdatedPods(upstream).length > 0 || outdatedPods(ours).length === 0;
+
+function isAllAvailable({ workload }: Objects): boolean {
+  const { spec, status } = (workload ?? {}) as StatefulSet;
+  return (status?.availableReplicas ?? 0) >= (spec?.replicas ?? 0);
+}
+
+/** A rollout that upstream finishes, down to the partition, must not stall in naru. */
+function goesAsFar(ours: Objects, upstream: Objects): boolean {
+  const left = outdatedPods(upstream).length;
+  return (left > 0 && !isAllAvailable(upstream)) || outdatedPods(ours).length <= left;
+}
 
 /** The clusters were equal once upstream had been made to sync. */
 export const LATE_SYNC = 'Upstream overlooks some changes of nodes, pods and scales until its next sync.';
@@ -37,10 +46,10 @@ export const knownDifferences: readonly KnownDifference[] = [
       'Since 1.37, a Parallel StatefulSet first replaces its outdated pods that are unavailable, and counts every unavailable pod against maxUnavailable.',
     why: 'newer',
     explains({ before, upstream }) {
-      const { spec, status } = (upstream.workload ?? {}) as StatefulSet;
+      const { spec } = (upstream.workload ?? {}) as StatefulSet;
       const hasOutdated = [before, upstream].some((each) => outdatedPods(each, templateOf(upstream)).length > 0);
       const isParallel = spec?.podManagementPolicy === 'Parallel' && isRolling(upstream);
-      return isParallel && hasOutdated && (status?.availableReplicas ?? 0) < (spec.replicas ?? 0);
+      return isParallel && hasOutdated && !isAllAvailable(upstream);
     },
     demands: goesAsFar,
   },

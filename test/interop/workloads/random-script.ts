@@ -135,7 +135,7 @@ function randomActions(kind: Kind, random: SeededRandom): readonly [Action, Acti
     [5, { do: 'patch', spec: random.pick(random.pick([...settings[kind], ...changes[kind]])) }],
     [2, { do: 'delete workload', propagation }, { do: 'create' }],
     [2, { do: 'delete child', kind: random.pick(children[kind]), index: random.integer(0, 3), propagation }],
-    [3, { do: 'unready', pod }, isJob || random.chance(0.3) ? { do: 'ready', pod } : good],
+    [isJob ? 3 : 6, { do: 'unready', pod }, isJob || random.chance(0.3) ? { do: 'ready', pod } : good],
     [isJob ? 12 : 2, { do: ending, pod }],
     [4, { do: random.pick(['delete', 'force delete', 'evict', 'evict', 'relabel'] as const), pod }],
     [2, { do: random.pick(['hang', 'add finalizer'] as const), pod }, { do: 'unblock' }],
@@ -163,6 +163,18 @@ function randomSteps(kind: Kind, random: SeededRandom): readonly Step[] {
   return actions.map((action) => (random.chance(0.4) ? { ...action, ticks: random.integer(0, 2) } : action));
 }
 
+/** Makes each new template differ from the one before, so that it starts a rollout. */
+function withRollouts(script: Script): Script {
+  let current = script.template ?? 'v1';
+  const steps = script.steps.map((step) => {
+    if (step.do !== 'template') return step;
+    const other = current === 'v2' ? 'v3' : 'v2';
+    current = step.template === current ? other : step.template;
+    return { ...step, template: current };
+  });
+  return { ...script, steps };
+}
+
 export function randomScript(seed: number): Script {
   const random = new SeededRandom(seed).fork();
   const kind = kinds[seed % kinds.length] ?? 'Deployment';
@@ -178,7 +190,7 @@ export function randomScript(seed: number): Script {
     { clusterIP: 'None' },
     { trafficDistribution: random.pick(['PreferSameZone', 'PreferSameNode']) },
   ]);
-  return {
+  return withRollouts({
     kind,
     spec: Object.assign({}, fixed.spec, ...settings[kind].map((choices) => random.pick(choices))) as Spec,
     ...(random.chance(0.1) && { template: random.pick(templates) }),
@@ -187,5 +199,5 @@ export function randomScript(seed: number): Script {
     ...(random.chance(0.6) && { budget }),
     service,
     steps: randomSteps(kind, random),
-  };
+  });
 }
