@@ -26,9 +26,15 @@ const outdatedPods = (objects: Objects, template = templateOf(objects)): readonl
 const isRolling = ({ workload }: Objects): boolean =>
   (workload?.spec['updateStrategy'] as { readonly type?: string } | undefined)?.type === 'RollingUpdate';
 
-function isAllAvailable({ workload }: Objects): boolean {
+/** The status counts terminating pods as available, but a rollout does not. */
+function isAllAvailable({ workload, Pod }: Objects): boolean {
   const { spec, status } = (workload ?? {}) as StatefulSet;
-  return (status?.availableReplicas ?? 0) >= (spec?.replicas ?? 0);
+  return (status?.availableReplicas ?? 0) >= (spec?.replicas ?? 0) && !Pod.some(isBeingDeleted);
+}
+
+function isUpdateComplete({ workload }: Objects): boolean {
+  const { status } = (workload ?? {}) as StatefulSet;
+  return status?.currentRevision === status?.updateRevision;
 }
 
 /** A rollout that upstream finishes, down to the partition, must not stall in naru. */
@@ -52,6 +58,26 @@ export const knownDifferences: readonly KnownDifference[] = [
       return isParallel && hasOutdated && !isAllAvailable(upstream);
     },
     demands: goesAsFar,
+  },
+  {
+    reason: "In 1.37, a StatefulSet's update completes with OnDelete too.",
+    why: 'newer',
+    explains: ({ ours, upstream, lines }) =>
+      upstream.kind === 'StatefulSet' &&
+      lines.every((line) => /^(?:StatefulSet|ControllerRevision) /u.test(line)) &&
+      !isRolling(upstream) &&
+      isAllAvailable(upstream) &&
+      outdatedPods(upstream).length === 0 &&
+      isUpdateComplete(ours) &&
+      !isUpdateComplete(upstream),
+  },
+  {
+    reason: "Whether a Deployment's first new pod counts as progress depends on the order of its syncs.",
+    why: 'chance',
+    explains: ({ lines: [ours, upstream, ...rest] }) =>
+      rest.length === 0 &&
+      ours !== undefined &&
+      ours === upstream?.replace('NewReplicaSetCreated', 'ReplicaSetUpdated'),
   },
   {
     reason: 'Since 1.36, the deadline of a Job that is resumed starts anew.',
