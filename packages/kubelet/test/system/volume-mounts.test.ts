@@ -1,4 +1,5 @@
 // Volumes on a container node, with real mounts and a scripted runtime.
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -138,7 +139,8 @@ await t.test('a Secret that an earlier release wrote to disk moves when its pod 
   node.putObject(secret('one'));
   await node.start();
   await start(node, 'p', mounting([{ name: 's', secret: { secretName: 's' } }]));
-  const [directory = ''] = mountsBelow(node.dir);
+  const [directory] = mountsBelow(node.dir);
+  assert.ok(directory, 'the Secret is mounted');
   const copy = newDirectory();
   execFileSync('cp', ['-a', `${directory}/.`, copy]);
   await unmountTree(directory);
