@@ -38,10 +38,8 @@ function isUpdateComplete({ workload }: Objects): boolean {
 }
 
 /** A rollout that upstream finishes, down to the partition, must not stall in naru. */
-function goesAsFar(ours: Objects, upstream: Objects): boolean {
-  const left = outdatedPods(upstream).length;
-  return (left > 0 && !isAllAvailable(upstream)) || outdatedPods(ours).length <= left;
-}
+const goesAsFar = (ours: Objects, upstream: Objects): boolean =>
+  !isAllAvailable(upstream) || outdatedPods(ours).length <= outdatedPods(upstream).length;
 
 /** The clusters were equal once upstream had been made to sync. */
 export const LATE_SYNC = 'Upstream overlooks some changes of nodes, pods and scales until its next sync.';
