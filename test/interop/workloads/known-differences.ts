@@ -78,6 +78,20 @@ export const knownDifferences: readonly KnownDifference[] = [
       ours === upstream?.replace('NewReplicaSetCreated', 'ReplicaSetUpdated'),
   },
   {
+    reason: 'Scaling during a rollout grows an old ReplicaSet for a moment, in which it may or may not create a pod.',
+    why: 'chance',
+    explains({ before, upstream, lines }) {
+      const podLines = lines.filter((line) => line.startsWith('Pod '));
+      return (
+        upstream.kind === 'Deployment' &&
+        before.workload?.spec['replicas'] !== upstream.workload?.spec['replicas'] &&
+        before.ReplicaSet.filter(({ spec }) => spec?.replicas !== 0).length > 1 &&
+        podLines.length > 0 &&
+        podLines.every((line) => line.startsWith('Pod new: deleting'))
+      );
+    },
+  },
+  {
     reason: 'Since 1.36, the deadline of a Job that is resumed starts anew.',
     why: 'newer',
     explains: ({ before, upstream }) =>

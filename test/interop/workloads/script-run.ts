@@ -141,11 +141,11 @@ export class ScriptRun implements AsyncDisposable {
     this.cluster.touch(this.namespace);
   }
 
-  /** Makes the controllers sync the workload and the budget. */
+  /** Makes the controllers sync the workload, the budget and the Service. */
   async resync(): Promise<void> {
     const { client, time } = this.cluster;
     const patch = { metadata: { labels: { 'example.com/resync': String(time.now()) } } };
-    for (const resource of [this.#resource, podDisruptionBudgets as Resource])
+    for (const resource of [this.#resource, podDisruptionBudgets as Resource, services as Resource])
       await ignoringGone(client.patch(resource, NAME, 'merge', patch, { namespace: this.namespace }));
     this.cluster.touch(this.namespace);
   }
