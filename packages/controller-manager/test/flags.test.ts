@@ -4,6 +4,12 @@ import { testEnvironment } from '@naru/testkit';
 import { selectControllers } from '../src/controllers.ts';
 import { controllerManagerFlags, toOptions } from '../src/flags.ts';
 
+const kubeconfig = JSON.stringify({
+  clusters: [{ name: 'a', cluster: { server: 'http://127.0.0.1:1' } }],
+  contexts: [{ name: 'a', context: { cluster: 'a' } }],
+  'current-context': 'a',
+});
+
 await t.test('--controllers accepts current and legacy names, and rejects unknown ones', (t) => {
   const all = selectControllers(['*']).length;
   t.ok(all >= 20);
@@ -31,11 +37,6 @@ await t.test('a usage error names the flag', async (t) => {
 });
 
 await t.test('each IP family has its own node CIDR mask size', async (t) => {
-  const kubeconfig = JSON.stringify({
-    clusters: [{ name: 'a', cluster: { server: 'http://127.0.0.1:1' } }],
-    contexts: [{ name: 'a', context: { cluster: 'a' } }],
-    'current-context': 'a',
-  });
   const base = [`--kubeconfig=${t.testdir({ kubeconfig })}/kubeconfig`, '--allocate-node-cidrs'];
   const stop = new AbortController();
   t.teardown(() => stop.abort());
@@ -54,4 +55,22 @@ await t.test('each IP family has its own node CIDR mask size', async (t) => {
   await t.rejects(sizes(ipv4, '-ipv6=66'), /requires an IPv6 CIDR/u);
   await t.rejects(sizes(ipv4, '=66'), /at most 30 for IPv4/u);
   await t.rejects(sizes(`${ipv4},10.1.0.0/16`), /at most one CIDR per IP family/u);
+});
+
+await t.test('the flags for unhealthy zones and for budgets reach the options', async (t) => {
+  const stop = new AbortController();
+  t.teardown(() => stop.abort());
+  const args = [
+    `--kubeconfig=${t.testdir({ kubeconfig })}/kubeconfig`,
+    '--secondary-node-eviction-rate=0.5',
+    '--large-cluster-size-threshold=7',
+    '--unhealthy-zone-threshold=0.9',
+    '--concurrent-disruption-syncs=3',
+  ];
+  t.has(await toOptions(parseFlags(controllerManagerFlags, args), testEnvironment({ signal: stop.signal })), {
+    secondaryNodeEvictionRatePerSecond: 0.5,
+    largeClusterSizeThreshold: 7,
+    unhealthyZoneThreshold: 0.9,
+    concurrentSyncs: { disruption: 3 },
+  });
 });
