@@ -451,13 +451,13 @@ await t.test('the StatefulSet controller after a disruption', async (t) => {
   });
 
   await t.test(
-    'with Parallel, neither scales down nor updates while a pod of another owner has the name',
+    'with Parallel, scales down but does not update while a pod of another owner has the name',
     async (t) => {
       await using db = await start({ podManagementPolicy: 'Parallel', replicas: 3 });
       await db.patch(pods, 'db-0', { metadata: { labels: { app: 'debug' } } });
       await db.report('db-1', { ready: false });
       await db.patch(statefulSets, 'db', { spec: { replicas: 2, template: template('v2') } });
-      t.same(await db.images(), ['db-0 v1', 'db-1 v1', 'db-2 v1']);
+      t.same(await db.images(), ['db-0 v1', 'db-1 v1']);
       await db.remove(pods, 'db-0');
       t.same(await db.images(), ['db-0 v2', 'db-1 v2']);
     },
@@ -580,18 +580,6 @@ await t.test('the StatefulSet controller after a disruption', async (t) => {
     db.running.server.reactor = undefined;
     await db.running.clock.advance(1000);
     t.same(await db.images(), ['db-0 v1', 'db-1 v2']);
-  });
-
-  await t.test('with Parallel, keeps the old ordinals and their claims while the new ones are refused', async (t) => {
-    const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete' };
-    await using db = await start({
-      podManagementPolicy: 'Parallel',
-      replicas: 1,
-      persistentVolumeClaimRetentionPolicy,
-    });
-    db.forbid('POST', /\/pods$/u);
-    await db.patch(statefulSets, 'db', { spec: { ordinals: { start: 5 } } });
-    t.same([await db.images(), await db.claims()], [['db-0 v1'], ['data-db-0', 'data-db-5']]);
   });
 
   const deletesClaims = { spec: { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' } } };

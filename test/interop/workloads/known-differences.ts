@@ -58,6 +58,20 @@ export const knownDifferences: readonly KnownDifference[] = [
     demands: goesAsFar,
   },
   {
+    reason: 'After 1.37, a Parallel StatefulSet scales down even if it cannot create a missing pod.',
+    why: 'newer',
+    explains({ ours, upstream }) {
+      const { spec } = (upstream.workload ?? {}) as StatefulSet;
+      const isSurplus = ({ metadata }: Pod): boolean => {
+        const index = Number(metadata.name?.split('-').at(-1)) - (spec?.ordinals?.start ?? 0);
+        return index < 0 || index >= (spec?.replicas ?? 0);
+      };
+      const keepsSurplus = ({ Pod }: Objects): boolean =>
+        Pod.some((pod) => isSurplus(pod) && controllerOf(pod) !== undefined && !isBeingDeleted(pod));
+      return spec?.podManagementPolicy === 'Parallel' && keepsSurplus(upstream) && !keepsSurplus(ours);
+    },
+  },
+  {
     reason: "In 1.37, a StatefulSet's update completes with OnDelete too.",
     why: 'newer',
     explains: ({ ours, upstream, lines }) =>

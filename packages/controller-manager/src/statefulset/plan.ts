@@ -44,7 +44,6 @@ export type StatefulSetAction =
 /** Actions that run concurrently. If one fails, the later batches do not run. */
 export type Batch = readonly StatefulSetAction[];
 
-/** Plans the replicas first, then the scale-down, and last the rolling update. */
 export function planActions(observed: ObservedStatefulSet): Batch[] {
   const { statefulSet, pods } = observed;
   const members = pods
@@ -57,12 +56,10 @@ export function planActions(observed: ObservedStatefulSet): Batch[] {
   const { steps, isComplete } = planReplicas(observed, replicas);
   // The owners come before the deletions, because a PVC may have to be garbage collected with its pod.
   const owners = condemned.map((pod): Batch => (ownersMatch(observed, pod) ? [] : [{ type: 'ownClaims', pod }]));
-  if (isParallel(statefulSet))
-    return isComplete
-      ? [...[steps, owners, condemned.map(planDeletion)].flatMap(slowStart), ...planUpdate(observed, replicas)]
-      : slowStart(steps);
-  const next =
-    condemned.length === 0 ? planUpdate(observed, replicas) : [...owners, planOrderedScaleDown(observed, condemned)];
+  const update = isComplete ? planUpdate(observed, replicas) : [];
+  // The scale-down comes first, since it may free the quota for a missing pod. Upstream has this order after 1.37.
+  if (isParallel(statefulSet)) return [...[owners, condemned.map(planDeletion), steps].flatMap(slowStart), ...update];
+  const next = condemned.length === 0 ? update : [...owners, planOrderedScaleDown(observed, condemned)];
   return [...steps, ...(isComplete ? next : [])].filter((batch) => batch.length > 0);
 }
 
