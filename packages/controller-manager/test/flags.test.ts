@@ -67,7 +67,7 @@ await t.test('the flags for unhealthy zones and for budgets reach the options', 
     '--unhealthy-zone-threshold=0.9',
     '--concurrent-disruption-syncs=3',
   ];
-  t.has(await toOptions(parseFlags(controllerManagerFlags, args), testEnvironment({ signal: stop.signal })), {
+  t.match(await toOptions(parseFlags(controllerManagerFlags, args), testEnvironment({ signal: stop.signal })), {
     secondaryNodeEvictionRatePerSecond: 0.5,
     largeClusterSizeThreshold: 7,
     unhealthyZoneThreshold: 0.9,
