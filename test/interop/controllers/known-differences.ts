@@ -9,7 +9,7 @@ export const knownDifferences: readonly KnownDifference[] = [
   {
     reason: "Since 1.37, the verbs in a StatefulSet's events are capitalized.",
     why: 'newer',
-    request: /: Event StatefulSet \S+ Successful\w+: (?:[Cc]reate|[Dd]elete) /u,
+    request: /: Event StatefulSet \S+ (?:Successful|Failed)\w+: (?:[Cc]reate|[Dd]elete) /u,
     at: /^told$/u,
   },
   {
