@@ -17,7 +17,7 @@ import type { Kind, NodeLetter, Script, Spec, Template } from './script.ts';
 export const NAME = 'app';
 /** On a Node, the namespace of the script that it belongs to. */
 export const SCRIPT_LABEL = 'example.com/script';
-export const LETTER_LABEL = 'example.com/letter';
+const LETTER_LABEL = 'example.com/letter';
 /** Longer than any run, so that only the step `age` makes a pod available. */
 export const MIN_READY_SECONDS = 36_000;
 

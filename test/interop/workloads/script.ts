@@ -9,7 +9,7 @@ export type NodeLetter = (typeof nodeLetters)[number];
 export const templates = ['v1', 'v2', 'v3', 'crash', 'pending'] as const;
 export type Template = (typeof templates)[number];
 
-export type Propagation = 'Background' | 'Foreground' | 'Orphan';
+type Propagation = 'Background' | 'Foreground' | 'Orphan';
 export type Spec = Readonly<Record<string, unknown>>;
 
 export type PodAction =
