@@ -98,6 +98,16 @@ export async function ensureEtcd(): Promise<string> {
   return (await onPath('etcd')) ?? (await installDebian('etcd', 'etcd-server'));
 }
 
+/**
+ * Debian 13's etcd 3.5, for the benchmarks. On an etcd before 3.4.31 or 3.5.13, kube-apiserver serves no consistent read from its caches.
+ * @throws Error if it is unavailable
+ */
+export async function ensureBenchEtcd(): Promise<string> {
+  const dir = await ensureCached('trixie-etcd', async (to) => await unpackDebian(['etcd-server'], to, 'trixie'));
+  if (dir === undefined) throw new Error("Debian 13's etcd is unavailable");
+  return join(dir, 'usr', 'bin', 'etcd');
+}
+
 /** wrk, the HTTP load generator of the benchmarks. */
 export async function ensureWrk(): Promise<string> {
   return (await onPath('wrk')) ?? (await installDebian('wrk', 'wrk'));

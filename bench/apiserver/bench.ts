@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { ensureEtcd, ensureWrk } from '../../scripts/programs.ts';
+import { ensureWrk } from '../../scripts/programs.ts';
 import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
 import { compareSides, none, type Figures } from '../compare.ts';
 import type { Bench } from '../bench.ts';
@@ -176,7 +176,6 @@ export const apiserverBench: Bench = {
   sides: serverNames,
   async measure(options, rows) {
     if (withoutUpstream !== false) throw new Error(withoutUpstream);
-    await ensureEtcd();
     await ensureWrk();
     await new ApiserverBench(options.quick ? quick : full, options.only, rows).run();
   },

@@ -1,4 +1,3 @@
-import { ensureEtcd } from '../../scripts/programs.ts';
 import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
 import type { Bench } from '../bench.ts';
 import { deployHollowPods } from '../cluster/hollow-pods.ts';
@@ -73,7 +72,6 @@ export const controlPlaneBench: Bench = {
   sides: { ours: 'naru', theirs: 'Kubernetes' },
   async measure(options, rows) {
     if (withoutUpstream !== false) throw new Error(withoutUpstream);
-    await ensureEtcd();
     // Fills the code cache.
     await (await startControlPlane('ours'))[Symbol.asyncDispose]();
     for (const [name, measure] of Object.entries(measures)) {

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { ensureEtcd, ensureWrk } from '../../scripts/programs.ts';
+import { ensureWrk } from '../../scripts/programs.ts';
 import type { Bench } from '../bench.ts';
 import { compactShape, measureSecrets } from '../cluster/secrets.ts';
 import { print } from '../machine.ts';
@@ -64,7 +64,6 @@ export const kvBench: Bench = {
   sides: { ours: 'kv-raft', theirs: 'etcd or commit' },
   takesCommit: true,
   async measure({ quick: isQuick, only, commit = RELEASE }, rows) {
-    await ensureEtcd();
     await ensureWrk();
     const effort = isQuick ? quick : full;
     await measureLoads(effort, (name) => only.includes(name), rows);

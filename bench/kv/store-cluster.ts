@@ -2,6 +2,7 @@ import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { StoreCluster, type StoreClusterOptions } from '@naru/testkit';
 import { componentEnvironment } from '../../packages/naru/src/process/component-command.ts';
+import { ensureBenchEtcd } from '../../scripts/programs.ts';
 import { commandAtCommit } from '../command-at-commit.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 
@@ -15,7 +16,9 @@ const flags = [`--quota-backend-bytes=${8 * 2 ** 30}`];
 /** kv-raft as `naru up` runs it, or etcd, with the same flags: plain HTTP on loopback, one disk, fsync on. */
 async function optionsOf(store: StoreName, size: number, commit?: string): Promise<StoreClusterOptions> {
   const command =
-    store === 'etcd' ? (['etcd', '--log-level=error'] as const) : await commandAtCommit(commit, 'kv-raft');
+    store === 'etcd'
+      ? ([await ensureBenchEtcd(), '--log-level=error'] as const)
+      : await commandAtCommit(commit, 'kv-raft');
   return { size, command, flags, env: componentEnvironment(process.env) };
 }
 

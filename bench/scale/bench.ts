@@ -1,6 +1,5 @@
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ensureEtcd } from '../../scripts/programs.ts';
 import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
 import type { Side } from '../compare.ts';
 import { startControlPlane } from '../control-plane/control-plane.ts';
@@ -126,10 +125,7 @@ export async function benchScale(args: readonly string[]): Promise<void> {
     (side) => only === undefined || only === sideNames[side].toLowerCase(),
   );
   if (sides.length === 0) throw new Error(`--side ${only}: unknown side\n${usage}`);
-  if (sides.includes('theirs')) {
-    if (withoutUpstream !== false) throw new Error(withoutUpstream);
-    await ensureEtcd();
-  }
+  if (sides.includes('theirs') && withoutUpstream !== false) throw new Error(withoutUpstream);
   // Fills the code cache.
   await (await startControlPlane('ours'))[Symbol.asyncDispose]();
   if (values.profile !== undefined)

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { bundleOf, makeBundles } from '@naru/bundler';
-import { ensureEtcd } from '../../scripts/programs.ts';
 import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
 import { ApiSystem } from '../apiserver/api-system.ts';
 import type { Bench } from '../bench.ts';
@@ -50,7 +49,6 @@ async function startUpstream(): Promise<Figures> {
 
 async function measureStart(dir: string, rounds: number): Promise<readonly Row[]> {
   if (withoutUpstream !== false) throw new Error(withoutUpstream);
-  await ensureEtcd();
   // Read upstream's programs into the page cache, too.
   await startUpstream();
   const {
