@@ -2,11 +2,21 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 
 const TICKS_PER_SECOND = 100;
 
-/** CPU seconds that a process has used so far; 0 when it is gone. */
-export async function cpuSecondsOf(pid: number | undefined): Promise<number> {
+/** The sum of a user time and the system time that follows it in /proc/PID/stat. `field` counts from the process's state. */
+async function statSecondsOf(pid: number | undefined, field: number): Promise<number> {
   const stat = await readFile(`/proc/${pid ?? 0}/stat`, 'utf8').catch(() => '');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return (Number(fields[11] ?? 0) + Number(fields[12] ?? 0)) / TICKS_PER_SECOND;
+  return (Number(fields[field] ?? 0) + Number(fields[field + 1] ?? 0)) / TICKS_PER_SECOND;
+}
+
+/** CPU seconds that a process has used so far; 0 when it is gone. */
+export async function cpuSecondsOf(pid: number | undefined): Promise<number> {
+  return await statSecondsOf(pid, 11);
+}
+
+/** CPU seconds that the exited children of this process have used. */
+export async function childrenCpuSeconds(): Promise<number> {
+  return await statSecondsOf(process.pid, 13);
 }
 
 async function statusMiBOf(pid: number | undefined, field: 'VmRSS' | 'VmHWM'): Promise<number> {

@@ -108,6 +108,11 @@ export async function ensureBenchEtcd(): Promise<string> {
   return join(dir, 'usr', 'bin', 'etcd');
 }
 
+/** etcd's client. */
+export async function ensureEtcdctl(): Promise<string> {
+  return (await onPath('etcdctl')) ?? (await installDebian('etcdctl', 'etcd-client'));
+}
+
 /** wrk, the HTTP load generator of the benchmarks. */
 export async function ensureWrk(): Promise<string> {
   return (await onPath('wrk')) ?? (await installDebian('wrk', 'wrk'));

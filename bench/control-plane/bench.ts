@@ -6,15 +6,18 @@ import { compareSides, none } from '../compare.ts';
 import { print } from '../machine.ts';
 import type { Row } from '../row.ts';
 import { startControlPlane } from './control-plane.ts';
+import { deleteNamespace } from './namespace-deletion.ts';
 
 interface Effort {
   readonly rounds: number;
   readonly idleSeconds: number;
   readonly pods: number;
+  /** The objects of the large namespace. */
+  readonly objects: number;
 }
 
-const full: Effort = { rounds: 3, idleSeconds: 40, pods: 1000 };
-const quick: Effort = { rounds: 1, idleSeconds: 10, pods: 100 };
+const full: Effort = { rounds: 3, idleSeconds: 40, pods: 1000, objects: 10_000 };
+const quick: Effort = { rounds: 1, idleSeconds: 10, pods: 100, objects: 1000 };
 
 const measures: Readonly<Record<string, (effort: Effort) => Promise<readonly Row[]>>> = {
   async start({ rounds }) {
@@ -55,6 +58,28 @@ const measures: Readonly<Record<string, (effort: Effort) => Promise<readonly Row
       { work: '  all deleted', unit: 's', ...(figures['goneSeconds'] ?? none), must: { kind: 'at most', ratio: 0.3 } },
     ];
   },
+  async namespace({ objects }) {
+    const sizes = [10, objects];
+    const figures = await compareSides(1, async (side) => {
+      await using plane = await startControlPlane(side);
+      // The first deletion also pays for discovery, and for caches and code that are still cold.
+      await deleteNamespace(plane, { name: 'first', objects: 10 });
+      const all: Record<string, number> = {};
+      for (const size of sizes)
+        for (const [name, value] of Object.entries(await deleteNamespace(plane, { name: `of-${size}`, objects: size })))
+          all[`${size} ${name}`] = value;
+      return all;
+    });
+    return sizes.flatMap((size): Row[] => {
+      const title = `delete a namespace of ${size.toLocaleString('en')} objects`;
+      const row = (work: string, name: string): Row => ({ work, unit: 'ms', ...(figures[`${size} ${name}`] ?? none) });
+      return [
+        { ...row(`${title}: wait`, 'wait'), must: { kind: 'at most', ratio: 1 } },
+        { ...row(`${title}: CPU`, 'cpu'), must: { kind: 'at most', ratio: 0.5 } },
+        ...['store', 'apiserver', 'controller-manager'].map((name) => row(`  ${name}`, name)),
+      ];
+    });
+  },
 };
 
 const names = Object.keys(measures);
@@ -63,7 +88,7 @@ const usage = `usage: npm run bench -- control-plane [--quick] [--only NAME[,NAM
 
 Compares naru's control plane with etcd, kube-apiserver, kube-controller-manager and kube-scheduler 1.34, with the same hollow nodes.
 NAME: ${names.join(', ')}
---quick: one short round, and a tenth of the pods.
+--quick: one short round, and a tenth of the pods and objects.
 `;
 
 export const controlPlaneBench: Bench = {
