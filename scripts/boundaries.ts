@@ -177,6 +177,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/component/lenient-agent',
   '@naru/component/message-of',
   '@naru/component/poll',
+  '@naru/component/run-bundle',
   '@naru/component/self-signed-certificate',
   '@naru/component/stream-dispatcher',
   '@naru/component/web-socket',

@@ -43,10 +43,13 @@ const asFunction = {
   ),
 } as const satisfies BuildOptions;
 
+/** The programs that have a runner of their own. */
+const runners: Readonly<Record<string, string>> = { naru: 'run-cli-bundle', [clusterWorker.out]: 'run-worker-bundle' };
+
 /** The source of the executable `.mjs` file that loads the bundle `contents`. */
 function launcher(name: string, contents: string): string {
   const digest = createHash('sha256').update(contents).digest('hex').slice(0, 16);
-  const runner = name === clusterWorker.out ? 'run-worker-bundle' : 'run-bundle';
+  const runner = runners[name] ?? 'run-bundle';
   return `import { runBundle } from './internal/${runner}.mjs';\nrunBundle('${name}', '${digest}', import.meta);\n`;
 }
 

@@ -34,6 +34,7 @@ export const programs = [
 /** The entry points of the ES module bundles. `out` is the output path without `.mjs`. */
 export const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('component', 'process/run-bundle.ts'), out: 'internal/run-bundle' },
+  { ...sourceOf('naru', 'run-cli-bundle.ts'), out: 'internal/run-cli-bundle' },
   { ...sourceOf('naru', join('library', 'run-worker-bundle.ts')), out: 'internal/run-worker-bundle' },
   // Not in `internal`, because installation.ts expects its bundle to be directly in `dist`.
   { ...sourceOf('naru', join('library', 'guard.ts')), out: 'cluster-guard' },

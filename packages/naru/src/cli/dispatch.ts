@@ -1,7 +1,6 @@
 /** The table of commands, their help, and the step from a command line to a call. */
 import { resolve } from 'node:path';
 import { helpText, parseFlags, splitCommandLine, UsageError } from '@naru/component';
-import { openBackend } from '../backends/open-backend.ts';
 import { formatFlags, valueOf } from '../base/command-line.ts';
 import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
 import {
@@ -21,7 +20,6 @@ import {
 } from './cluster-commands.ts';
 import type { Command } from './command.ts';
 import { completionCommand } from './completion-command.ts';
-import { runComposeService } from './compose-entrypoint.ts';
 import { doctorCommand } from './doctor-command.ts';
 import { envtestCommand } from './envtest-command.ts';
 import { exploreCommand } from './explore-command.ts';
@@ -84,7 +82,7 @@ Exit status:
 Environment:
   NARU_STOP_TIMEOUT   Seconds that a service manager allows between SIGTERM and SIGKILL. After a signal,
                       pod grace periods are cut to this time minus 30 s, but not below half of it.
-  NODE_COMPILE_CACHE  Directory of the components' compile cache (default $XDG_CACHE_HOME/naru/compile or
+  NODE_COMPILE_CACHE  Directory of naru's compile cache (default $XDG_CACHE_HOME/naru/compile or
                       ~/.cache/naru/compile; .cache/compile in a checkout).
 
 Run \`naru COMMAND --help\` for more about a command, and \`naru --version\` for the version.
@@ -122,6 +120,7 @@ export async function dispatch(
     flags.push(...(terminal.env['FLAGS'] ?? '').split(/\s+/u).filter((each) => each !== ''));
     const naru = async (args: readonly string[], output = {}): Promise<number> =>
       await dispatch(args, { ...terminal, ...output });
+    const { runComposeService } = await import('./compose-entrypoint.ts');
     return await runComposeService(service, { flags, context, naru });
   }
   const { words } = line;
@@ -137,7 +136,8 @@ export async function dispatch(
       values,
       context,
       usageError,
-      backend: async () => await openBackend(context),
+      // Help and completion start faster without the backends.
+      backend: async () => await (await import('../backends/open-backend.ts')).openBackend(context),
     })) ?? 0
   );
 }

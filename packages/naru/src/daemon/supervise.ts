@@ -22,7 +22,7 @@ import type { ProcessSpec } from '../spec/process-spec.ts';
 import { diskBytesOf } from '../state/disk-space.ts';
 import { kindOf } from '../state/saved-options.ts';
 import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
-import { ControlServer, type ReadyServices } from '../supervisor/control-server.ts';
+import type { ControlServer, ReadyServices } from '../supervisor/control-server.ts';
 import { onDeletion } from '../supervisor/deleted-data-dir.ts';
 import { isAfterHandover, reapCompactCluster } from '../supervisor/handover.ts';
 import type { Probe } from '../supervisor/readiness.ts';
@@ -94,7 +94,7 @@ export async function supervise(
     (spec.role === 'apiserver' ? agreement : store)?.prepare(spec);
   const supervisor = await newSupervisor({ machine, logger, prepare }, context);
   // The control server outlives the processes, because `naru down` uses it to follow and shorten the shutdown.
-  await using control = new ControlServer({
+  await using control = await newControlServer({
     supervisor,
     dataDir,
     env: context.env,
@@ -242,7 +242,12 @@ export async function stopLeftovers(
   if (graceMs !== undefined) supervisor.shortenStop(graceMs);
   const stopped = supervisor.stop();
   // Serve the control socket, so that another `naru down` can follow and shorten this shutdown.
-  await using control = new ControlServer({ supervisor, dataDir, env: context.env, onStop: () => undefined });
+  await using control = await newControlServer({ supervisor, dataDir, env: context.env, onStop: () => undefined });
   await control.start();
   return await stopped;
+}
+
+/** Loads fastify only now, so that the commands that serve nothing start faster. */
+async function newControlServer(...options: ConstructorParameters<typeof ControlServer>): Promise<ControlServer> {
+  return new (await import('../supervisor/control-server.ts')).ControlServer(...options);
 }

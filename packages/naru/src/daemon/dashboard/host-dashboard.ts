@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { namespaces, roleBindings, type KubeObject, type Named } from '@naru/api';
 import { followKubeconfig, loadKubeconfig, RestClient } from '@naru/client';
 import { createLogger, systemEnvironment, type HostPort } from '@naru/component';
-import { FIELD_MANAGER, startDashboard, type ControlPlane } from '@naru/dashboard';
+import type { ControlPlane } from '@naru/dashboard';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { root } from '../../base/installation.ts';
 import { files } from '../../spec/data-dir-layout.ts';
@@ -51,6 +51,7 @@ async function grantExample({ options, server }: Topology, namespace: Named<Kube
     roleRef: { apiGroup, kind: 'ClusterRole', name: EXAMPLE_ROLE },
     subjects: [{ apiGroup, kind: 'User', name: USER }],
   };
+  const { FIELD_MANAGER } = await import('@naru/dashboard');
   await client.patch(namespaces, name, 'apply', namespace, { fieldManager: FIELD_MANAGER });
   await client.patch(roleBindings, EXAMPLE_ROLE, 'apply', binding, { fieldManager: FIELD_MANAGER, namespace: name });
 }
@@ -62,6 +63,8 @@ export async function hostDashboard(topology: Topology, options: HostOptions): P
   const { signal } = cleanup.adopt(new AbortController(), (each) => each.abort());
   const environment = systemEnvironment(createLogger({ name: 'dashboard', level: 'warn' }), signal);
   const identity = await followKubeconfig(join(topology.options.dataDir, files.dashboardKubeconfig), environment);
+  // Loads fastify only now, so that the commands that serve nothing start faster.
+  const { startDashboard } = await import('@naru/dashboard');
   const start = async (listen: HostPort): ReturnType<typeof startDashboard> =>
     await startDashboard(
       {
