@@ -85,3 +85,13 @@ export class StartError extends Error {
     this.reason = reason;
   }
 }
+
+/** Resolves with undefined if the call fails with NotFound. */
+export async function ignoreNotFound<T>(call: Promise<T>): Promise<T | undefined> {
+  try {
+    return await call;
+  } catch (error) {
+    if (error instanceof RuntimeError && error.code === 'not-found') return undefined;
+    throw error;
+  }
+}

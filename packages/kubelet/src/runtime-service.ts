@@ -445,6 +445,8 @@ export interface RuntimeService extends AsyncDisposable {
   attach?(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<Attachment>;
   /** CRI's PortForward: connects to a port in the pod's network. If a runtime lacks it, the kubelet connects to the pod IP. */
   portForward?(podSandboxId: string, port: number): Promise<Duplex>;
+  /** CRI's PortForward, returning the connection to the runtime's streaming server, on which a client can speak SPDY itself. */
+  portForwardSession?(podSandboxId: string): Promise<Duplex>;
   /** Makes the runtime open a new log file after the current one was rotated. */
   reopenContainerLog(containerId: string): Promise<void>;
   /** Not in CRI. Only a runtime that writes the logs itself can hold output back. */

@@ -16,14 +16,14 @@ type Script = (stream: (type: string) => SpdyStream, socket: Duplex) => void;
 /** Starts a streaming server that runs `script` once a client has opened a stream of type `last`. Resolves with its port. */
 async function serve(t: Test, last: 'stderr' | 'data', script: Script): Promise<number> {
   const stop = new AbortController();
-  const server = createServer().on('upgrade', (_request, socket, head) => {
+  const server = createServer().on('upgrade', (_request, socket) => {
     socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n\r\n');
     const streams = new Map<string | undefined, SpdyStream>();
     const onStream = (stream: SpdyStream): void => {
       streams.set(stream.headers.get('streamtype'), stream);
       if (streams.has(last)) script((type) => streams.get(type) as SpdyStream, socket);
     };
-    openSpdySession(socket, { head, stop: stop.signal, onStream });
+    openSpdySession(socket, { stop: stop.signal, onStream });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => {

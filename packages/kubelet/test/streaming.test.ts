@@ -18,10 +18,11 @@ import { LoopbackNetwork } from '../src/runtime/process/loopback-network.ts';
 import { ProcessRuntime } from '../src/runtime/process/process-runtime.ts';
 import { TerminalResizer } from '../src/runtime/process/terminal-size.ts';
 import { READ_AHEAD_MS } from '../src/streaming/input-queue.ts';
-import { portForwardTunnel, portsAt, servePortForward } from '../src/streaming/port-forward.ts';
+import { portForwardTunnel, portsAt, startForwarding } from '../src/streaming/port-forward.ts';
 import { parseSize } from '../src/streaming/remote-command.ts';
 import { selfSignedCertificate } from '../src/server/serving-certificate.ts';
 import { spdyDictionary } from '../src/streaming/spdy-headers.ts';
+import { SpdySession } from '../src/streaming/spdy-session.ts';
 import { StreamTargets } from '../src/streaming/stream-targets.ts';
 import { serveStreams } from '../src/streaming/streaming.ts';
 import { SpdyClient, SpdyFrames } from './support/spdy-client.ts';
@@ -503,9 +504,8 @@ await t.test('port-forward reassembles frames of any size, and reports a refused
   t.equal(answer.headers['sec-websocket-protocol'], portForwardTunnel);
   upgraded.destroy();
   const frames = new SpdyFrames();
-  using session = servePortForward({
-    connect: portsAt(ip),
-    podName: 'default/pod',
+  using session = new SpdySession({
+    onStream: startForwarding({ connect: portsAt(ip), podName: 'default/pod' }),
     send(bytes) {
       frames.receive(bytes);
       return undefined;

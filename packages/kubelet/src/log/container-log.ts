@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import type { PodStatus } from '@naru/api';
+import { ignoreNotFound } from '../errors.ts';
 import { logContainerId } from '../plan/log-container.ts';
 import { allContainerStatuses } from '../plan/pod-spec.ts';
-import { readRuntimePod } from '../read-runtime-pod.ts';
-import type { RuntimeService } from '../runtime-service.ts';
+import { labels, type RuntimeService } from '../runtime-service.ts';
 
 export interface ContainerLog {
   /** '' if the container writes no log. */
@@ -31,8 +31,9 @@ export async function findContainerLog(
   if (reported === undefined) return { status: 400, message: `container ${container} not found in pod ${pod.name}` };
   const found = logContainerId(reported, { pod: pod.name, previous });
   if ('message' in found) return { status: 400, message: found.message };
-  const status = (await readRuntimePod(runtime, pod.uid)).containers.find(({ id }) => id === found.id);
-  if (status === undefined) return { status: 400, message: `unable to retrieve container logs for ${found.id}` };
+  const status = await ignoreNotFound(runtime.containerStatus(found.id));
+  if (status?.labels[labels.podUid] !== pod.uid)
+    return { status: 400, message: `unable to retrieve container logs for ${found.id}` };
   return {
     // A runtime need not create the log of a container that fails to start.
     path: status.startedAt === 0 && !existsSync(status.logPath) ? '' : status.logPath,

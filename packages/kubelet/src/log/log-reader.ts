@@ -1,7 +1,7 @@
-import { watch } from 'node:fs';
 import { open, stat, type FileHandle } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { normalizeTimestamp, parseLogEntry, type LogEntry, type LogStream } from './cri-log.ts';
+import { FOLLOW_POLL_MS, LogChanges } from './log-changes.ts';
 
 /** Parameters of GET /containerLogs, which correspond to the flags of `kubectl logs`. */
 export interface LogOptions {
@@ -21,9 +21,8 @@ export interface LogOptions {
 }
 
 const READ_BYTES = 64 * 1024;
-/** Polling interval while following, in case a file system notification is missed. */
-const FOLLOW_POLL_MS = 1000;
 const LF = 0x0a;
+const lineFeed = Buffer.of(LF);
 
 /** Reads a CRI log, and yields the container's output filtered and formatted as `options` specify. */
 export async function* readLog(path: string, options: LogOptions): AsyncGenerator<Buffer> {
@@ -36,14 +35,16 @@ export async function* readLog(path: string, options: LogOptions): AsyncGenerato
   let entriesLeft = options.follow ? Infinity : (options.tailLines ?? Infinity);
   let file = await open(path, 'r');
   let next: FileHandle | undefined;
+  let changes = options.follow ? new LogChanges(path) : undefined;
   const format = entryFormatter(options);
+  const buffer = Buffer.allocUnsafe(READ_BYTES);
   try {
     let offset = options.tailLines === undefined ? 0 : await tailOffset(file, options.tailLines);
     options.onOpen?.();
+    // Checked before reading, so that output written just before the exit is not missed.
+    let mayGrow = options.follow && (await options.isRunning());
     for (;;) {
-      // Checked before reading, so that output written just before the exit is not missed.
-      const mayGrow = options.follow && (await options.isRunning());
-      for await (const { entries, end } of readEntries(file, offset)) {
+      for await (const { entries, end } of readEntries(file, offset, buffer)) {
         offset = end;
         const text = format(entries.slice(0, entriesLeft));
         entriesLeft -= entries.length;
@@ -56,14 +57,18 @@ export async function* readLog(path: string, options: LogOptions): AsyncGenerato
         file = next;
         next = undefined;
         offset = 0;
+        changes?.[Symbol.dispose]();
+        changes = new LogChanges(path);
         continue;
       }
       if (!mayGrow || options.signal.aborted) return;
-      next = await rotated(path, file);
+      if ((await changes?.written(options.signal)) === true) continue;
+      mayGrow = await options.isRunning();
       // After a rotation, the next iteration finishes the old file before switching to the new one.
-      if (next === undefined) await changed(path, options.signal);
+      next = await rotated(path, file);
     }
   } finally {
+    changes?.[Symbol.dispose]();
     await file.close();
     await next?.close();
   }
@@ -79,7 +84,7 @@ function entryFormatter(options: LogOptions): (entries: readonly LogEntry[]) => 
       if (options.sinceMs !== undefined && timeMs < options.sinceMs) continue;
       if (options.timestamps && startsLine) parts.push(Buffer.from(`${normalizeTimestamp(timestamp)} `));
       parts.push(content);
-      if (!partial) parts.push(Buffer.of(LF));
+      if (!partial) parts.push(lineFeed);
       startsLine = !partial;
     }
     return Buffer.concat(parts);
@@ -89,14 +94,13 @@ function entryFormatter(options: LogOptions): (entries: readonly LogEntry[]) => 
 async function* readEntries(
   file: FileHandle,
   from: number,
+  buffer: Buffer,
 ): AsyncGenerator<{ readonly entries: readonly LogEntry[]; readonly end: number }> {
   let rest = Buffer.alloc(0);
   let position = from;
   let end = from;
   for (;;) {
-    const buffer = Buffer.allocUnsafe(READ_BYTES);
-    const { bytesRead } = await file.read(buffer, 0, READ_BYTES, position);
-    if (bytesRead === 0) return;
+    const { bytesRead } = await file.read(buffer, 0, buffer.length, position);
     position += bytesRead;
     const data = Buffer.concat([rest, buffer.subarray(0, bytesRead)]);
     const entries: LogEntry[] = [];
@@ -109,6 +113,7 @@ async function* readEntries(
     rest = data.subarray(start);
     end += start;
     yield { entries, end };
+    if (bytesRead < buffer.length) return;
   }
 }
 
@@ -132,26 +137,6 @@ async function rotated(path: string, file: FileHandle): Promise<FileHandle | und
   const now = await stat(path).catch(() => undefined);
   if (now === undefined || now.ino === (await file.stat()).ino) return undefined;
   return await open(path, 'r');
-}
-
-async function changed(path: string, signal: AbortSignal): Promise<void> {
-  await new Promise<void>((resolve) => {
-    const finish = (): void => {
-      clearTimeout(timer);
-      watcher?.close();
-      signal.removeEventListener('abort', finish);
-      resolve();
-    };
-    const timer = setTimeout(finish, FOLLOW_POLL_MS);
-    let watcher: ReturnType<typeof watch> | undefined;
-    try {
-      watcher = watch(path, { persistent: false }, finish);
-      watcher.on('error', finish);
-    } catch {
-      // The file was just rotated; fall back to the timer.
-    }
-    signal.addEventListener('abort', finish, { once: true });
-  });
 }
 
 /** A hollow container has no log file. Following its log lasts as long as it runs, as with any silent container. */

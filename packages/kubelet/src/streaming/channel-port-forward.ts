@@ -4,7 +4,6 @@ import type { WebSocket } from 'ws';
 import { channelCodecOf } from './channel-codec.ts';
 import { drained } from './drained.ts';
 import { forwardingError, type PortForwardTarget } from './port-forward.ts';
-import { receiveInOrder } from './receive-in-order.ts';
 
 /** The WebSocket buffer size above which reading from the pod is paused. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
@@ -83,4 +82,18 @@ async function forward(
   connection.once('error', fail);
   connection.once('close', onClosed);
   return connection;
+}
+
+/** Handles one message at a time, and pauses the socket while any is waiting. A failure terminates the connection. */
+function receiveInOrder(socket: WebSocket, handle: (message: Buffer) => Promise<void>): void {
+  let handled = Promise.resolve();
+  let waiting = 0;
+  socket.on('message', (message: Buffer) => {
+    waiting++;
+    socket.pause();
+    handled = handled.then(async () => {
+      await handle(message).catch(() => socket.terminate());
+      if (--waiting === 0) socket.resume();
+    });
+  });
 }

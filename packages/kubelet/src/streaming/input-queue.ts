@@ -71,8 +71,8 @@ export class InputQueue implements Disposable {
     this.#hasRead = true;
     this.#queuedBytes += costOf(payload);
     this.#creditBytes -= costOf(payload);
-    // A copy, since the payload may be a small part of a large buffer.
-    this.#queue.write(new Uint8Array(payload));
+    // A payload that is a small part of its buffer would keep more memory than it is charged for.
+    this.#queue.write(payload.buffer.byteLength > costOf(payload) ? new Uint8Array(payload) : payload);
     if (!this.#isFull()) return;
     this.#options.socket.pause();
     this.#cancelTimer ??= this.#options.clock.after(READ_AHEAD_MS, () => this.#tick());

@@ -2,7 +2,7 @@ import { addAbortListener, once } from 'node:events';
 import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { messageOf } from '@naru/component';
-import { SpdySession, type SpdyStream } from './spdy-session.ts';
+import type { SpdyStream } from './spdy-session.ts';
 
 /** The WebSocket subprotocol for tunneled SPDY. */
 export const portForwardTunnel = 'SPDY/3.1+portforward.k8s.io';
@@ -32,19 +32,10 @@ export function forwardingError(port: number, podName: string, why: string): Buf
   return Buffer.from(why.startsWith(start) ? why : `${start}${podName}: ${why}`);
 }
 
-interface PortForwardOptions extends PortForwardTarget {
-  readonly send: (bytes: Buffer) => Promise<void> | undefined;
-}
-
 /**
- * Serves one `kubectl port-forward` session. For each local connection, kubectl opens a `data` and an `error` stream with the
- * same requestID.
+ * Returns the stream handler of one `kubectl port-forward` session. For each local connection, kubectl opens a `data` and an `error`
+ * stream with the same requestID.
  */
-export function servePortForward(options: PortForwardOptions): SpdySession {
-  return new SpdySession({ send: options.send, onStream: startForwarding(options) });
-}
-
-/** Returns a stream handler that pairs data and error streams by requestID, and forwards each pair. */
 export function startForwarding(target: PortForwardTarget): (stream: SpdyStream) => void {
   const waiting = new Map<string, SpdyStream>();
   return (stream) => {

@@ -1,5 +1,6 @@
+import type { Duplex } from 'node:stream';
 import { newInternalError, StatusError, type Status } from '@naru/api';
-import { messageOf, type Clock } from '@naru/component';
+import { batchWrites, messageOf, type Clock } from '@naru/component';
 import type { WebSocket } from 'ws';
 import { channelCodecOf, type ChannelCodec } from './channel-codec.ts';
 import { InputQueue, type InputBudget } from './input-queue.ts';
@@ -43,6 +44,8 @@ export type RemoteCommandInput = Pick<ExecProcess, 'stdin' | 'resize'>;
 
 interface ChannelConnectionOptions {
   readonly socket: WebSocket;
+  /** The connection that carries `socket`. */
+  readonly transport: Duplex;
   readonly protocol: string;
   readonly budget: InputBudget;
   readonly clock: Clock;
@@ -97,6 +100,7 @@ export class ChannelConnection implements RemoteCommandConnection {
   async send(channel: 'stdout' | 'stderr', source: AsyncIterable<Buffer>): Promise<void> {
     for await (const chunk of source) {
       if (this.signal.aborted) return;
+      batchWrites(this.#options.transport);
       const sent = new Promise<void>((resolve) =>
         this.#socket.send(this.#codec.encode(channels[channel], chunk), () => resolve()),
       );

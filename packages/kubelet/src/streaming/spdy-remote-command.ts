@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream';
 import type { Status } from '@naru/api';
+import { batchWrites } from '@naru/component';
 import { drained } from './drained.ts';
 import {
   encodeStatus,
@@ -18,13 +19,14 @@ const STREAMS_TIMEOUT_MS = 30_000;
 /** Runs a SPDY session on an upgraded socket. The session ends when the socket closes. */
 export function openSpdySession(
   socket: Duplex,
-  options: { readonly head: Buffer; readonly stop: AbortSignal; readonly onStream: (stream: SpdyStream) => void },
+  options: { readonly stop: AbortSignal; readonly onStream: (stream: SpdyStream) => void },
 ): SpdySession {
-  const { head, stop, onStream } = options;
+  const { stop, onStream } = options;
   // Shared, since thousands of streams may wait.
   let whenDrained: Promise<void> | undefined;
   const session = new SpdySession({
     send(bytes) {
+      batchWrites(socket);
       if (socket.destroyed || socket.write(bytes)) return undefined;
       whenDrained ??= drained(socket).finally(() => (whenDrained = undefined));
       return whenDrained;
@@ -38,13 +40,11 @@ export function openSpdySession(
     session.disconnect();
   });
   socket.on('error', leave);
-  const receive = (bytes: Buffer): void => {
+  socket.on('data', (bytes: Buffer) => {
     // Backpressure: pause the socket until this chunk is processed.
     socket.pause();
     session.receive(bytes).then(() => void socket.resume(), leave);
-  };
-  socket.on('data', receive);
-  if (head.length > 0) receive(head);
+  });
   return session;
 }
 
@@ -66,11 +66,7 @@ export class SpdyConnection implements RemoteCommandConnection {
   }
 
   /** Resolves when the client has opened all its streams. Rejects if it disconnects or times out first. */
-  static async accept(
-    socket: Duplex,
-    wanted: RemoteCommandStreams,
-    options: { readonly head: Buffer; readonly stop: AbortSignal },
-  ): Promise<SpdyConnection> {
+  static async accept(socket: Duplex, wanted: RemoteCommandStreams, stop: AbortSignal): Promise<SpdyConnection> {
     const connection = new SpdyConnection(socket);
     const types: StreamType[] = ['error'];
     for (const type of ['stdin', 'stdout', 'stderr'] as const) if (wanted[type]) types.push(type);
@@ -82,7 +78,7 @@ export class SpdyConnection implements RemoteCommandConnection {
       if (types.every((each) => connection.#streams.has(each))) complete.resolve();
     };
     openSpdySession(socket, {
-      ...options,
+      stop,
       onStream: (stream) => {
         const type = stream.headers.get('streamtype') ?? '';
         // Input waits in its stream's buffer until `open`.

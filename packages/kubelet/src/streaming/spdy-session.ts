@@ -31,7 +31,8 @@ interface SpdySessionOptions {
 export class SpdyStream {
   readonly id: number;
   readonly headers: ReadonlyMap<string, string>;
-  readonly #incoming = new PassThrough();
+  /** In object mode, a read does not copy the waiting chunks into one. The writable side still limits their bytes. */
+  readonly #incoming = new PassThrough({ readableObjectMode: true, readableHighWaterMark: 1 });
   readonly #reset = new AbortController();
   readonly #send: SpdySessionOptions['send'];
   readonly #onClosed: () => void;
@@ -75,13 +76,15 @@ export class SpdyStream {
   }
 
   write(chunk: Buffer): Promise<void> | undefined {
-    return this.#ended ? undefined : this.#send(dataFrame(this.id, chunk, 0));
+    if (this.#ended) return undefined;
+    void this.#send(dataHead(this.id, chunk.length, 0));
+    return this.#send(chunk);
   }
 
   end(): void {
     if (this.#ended) return;
     this.#ended = true;
-    void this.#send(dataFrame(this.id, Buffer.alloc(0), FLAG_FIN));
+    void this.#send(dataHead(this.id, 0, FLAG_FIN));
     if (this.#isHalfClosed) this.#onClosed();
   }
 
@@ -161,6 +164,15 @@ export class SpdySession implements Disposable {
   }
 
   async #process(bytes: Buffer): Promise<void> {
+    // Only the frame that spans two reads is copied.
+    const missing =
+      this.#rest.length < HEADER_BYTES ? 0 : HEADER_BYTES + this.#rest.readUIntBE(5, 3) - this.#rest.length;
+    if (missing > 0) await this.#processFrames(bytes.subarray(0, missing));
+    await this.#processFrames(bytes.subarray(missing));
+  }
+
+  async #processFrames(bytes: Buffer): Promise<void> {
+    if (bytes.length === 0) return;
     let rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes]);
     while (rest.length >= HEADER_BYTES) {
       const length = rest.readUIntBE(5, 3);
@@ -235,10 +247,10 @@ function controlFrame(type: number, payload: Buffer): Buffer {
   return Buffer.concat([head, payload]);
 }
 
-function dataFrame(id: number, payload: Buffer, flags: number): Buffer {
-  const head = Buffer.alloc(HEADER_BYTES);
+function dataHead(id: number, length: number, flags: number): Buffer {
+  const head = Buffer.allocUnsafe(HEADER_BYTES);
   head.writeUInt32BE(id, 0);
   head[4] = flags;
-  head.writeUIntBE(payload.length, 5, 3);
-  return Buffer.concat([head, payload]);
+  head.writeUIntBE(length, 5, 3);
+  return head;
 }

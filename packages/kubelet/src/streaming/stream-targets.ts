@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import type { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { readLog } from '../log/log-reader.ts';
 import type { LogStream } from '../log/cri-log.ts';
@@ -27,6 +28,11 @@ interface ContainerTarget {
   readonly container: string;
 }
 
+interface PodPorts extends Pick<PortForwardTarget, 'connect'> {
+  /** Connects to the runtime's own SPDY server for these ports, if it has one. Rejects with a RuntimeError. */
+  readonly openSession: (() => Promise<Duplex>) | undefined;
+}
+
 interface StreamTargetsOptions {
   readonly runtime: RuntimeService;
   readonly find: (namespace: string, name: string) => { readonly uid: string } | undefined;
@@ -44,7 +50,7 @@ export class StreamTargets {
   async container(target: ContainerTarget): Promise<string> {
     const { runtime } = this.#options;
     const uid = this.podUid(target.namespace, target.pod);
-    const found = newestContainer(await readRuntimePod(runtime, uid), target.container);
+    const found = newestContainer(await readRuntimePod(runtime, uid, { sandboxes: [] }), target.container);
     if (found?.state !== 'CONTAINER_RUNNING')
       throw new StreamRefusal(
         500,
@@ -53,12 +59,15 @@ export class StreamTargets {
     return found.id;
   }
 
-  /** Returns a function that connects to a running pod's ports. Rejects with a StreamRefusal. */
-  async ports(namespace: string, pod: string): Promise<PortForwardTarget['connect']> {
+  /** Finds a running pod's ports. Rejects with a StreamRefusal. */
+  async ports(namespace: string, pod: string): Promise<PodPorts> {
     const { runtime } = this.#options;
-    const sandbox = readySandbox(await readRuntimePod(runtime, this.podUid(namespace, pod)));
+    const sandbox = readySandbox(await readRuntimePod(runtime, this.podUid(namespace, pod), { containers: [] }));
     if (sandbox === undefined) throw new StreamRefusal(500, `unable to upgrade connection: pod ${pod} is not running`);
-    return runtime.portForward?.bind(runtime, sandbox.id) ?? portsAt(sandbox.ip);
+    return {
+      connect: runtime.portForward?.bind(runtime, sandbox.id) ?? portsAt(sandbox.ip),
+      openSession: runtime.portForwardSession?.bind(runtime, sandbox.id),
+    };
   }
 
   /** Rejects with a RuntimeError. */

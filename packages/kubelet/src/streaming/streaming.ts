@@ -1,31 +1,22 @@
 import type { IncomingMessage } from 'node:http';
-import { Readable, type Duplex } from 'node:stream';
+import { addAbortSignal, Readable, type Duplex } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { Socket } from 'node:net';
-import { onUpgrade, realTime, upgradeResponse, type Clock } from '@naru/component';
+import { joinSockets, messageOf, onUpgrade, realTime, upgradeResponse, type Clock } from '@naru/component';
 import { acceptWebSocket, handshakeProblem, isWebSocketRequest, offeredProtocols } from '@naru/component/web-socket';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import type { WebSocket } from 'ws';
+import { createWebSocketStream, type WebSocket } from 'ws';
 import { channelProtocols, CLOSING_PROTOCOL } from './channel-codec.ts';
 import { portsOf, serveChannelPortForward } from './channel-port-forward.ts';
 import { QUEUED_BYTES_MAX } from './input-queue.ts';
-import { receiveInOrder } from './receive-in-order.ts';
 import { ChannelConnection, exitStatus, failureStatus, successStatus } from './remote-command.ts';
 import type { RemoteCommandConnection, RemoteCommandStreams } from './remote-command.ts';
-import {
-  portForwardProtocol,
-  portForwardTunnel,
-  servePortForward,
-  startForwarding,
-  type PortForwardTarget,
-} from './port-forward.ts';
+import { portForwardProtocol, portForwardTunnel, startForwarding } from './port-forward.ts';
 import { openSpdySession, SpdyConnection, spdyCommandProtocol } from './spdy-remote-command.ts';
 import { StreamRefusal, type StreamTargets } from './stream-targets.ts';
 
 /** The maximum number of concurrent streaming connections; more are refused. */
 const STREAMS_MAX = 256;
-/** The WebSocket buffer size above which reading from the pod is paused. */
-const UNSENT_BYTES_MAX = 1024 * 1024;
 /** The TCP keep-alive delay, for detecting dead peers. */
 const KEEP_ALIVE_MS = 30_000;
 
@@ -43,11 +34,6 @@ interface PodRoute {
   Params: { namespace: string; pod: string };
 }
 
-interface Upgrade {
-  readonly socket: Duplex;
-  readonly head: Buffer;
-}
-
 /** Adds the kubelet API's streaming routes: /exec, /attach and /portForward. */
 export function serveStreams(app: FastifyInstance, options: StreamingOptions): void {
   new Streaming(options).addTo(app);
@@ -55,7 +41,7 @@ export function serveStreams(app: FastifyInstance, options: StreamingOptions): v
 
 class Streaming {
   readonly #options: StreamingOptions;
-  readonly #upgrades = new WeakMap<IncomingMessage, Upgrade>();
+  readonly #upgrades = new WeakMap<IncomingMessage, Socket>();
   readonly #inputBudget = { bytes: QUEUED_BYTES_MAX };
   #open = 0;
 
@@ -66,7 +52,8 @@ class Streaming {
   addTo(app: FastifyInstance): void {
     onUpgrade(app.server, (raw, socket, head) => {
       socket.setKeepAlive(true, KEEP_ALIVE_MS);
-      this.#upgrades.set(raw, { socket, head });
+      if (head.length > 0) socket.unshift(head);
+      this.#upgrades.set(raw, socket);
       // Upgrade requests go through normal routing and authentication, so a rejection is an ordinary HTTP response.
       app.routing(raw, upgradeResponse(raw, socket));
     });
@@ -156,24 +143,32 @@ class Streaming {
 
   async #portForward(request: FastifyRequest<PodRoute>, reply: FastifyReply): Promise<void> {
     const { namespace, pod } = request.params;
-    const connect = await this.#options.targets(request.raw).ports(namespace, pod);
+    const { connect, openSession } = await this.#options.targets(request.raw).ports(namespace, pod);
     const { raw } = request;
+    const { stop } = this.#options;
     const target = { connect, podName: `${namespace}/${pod}` };
-    if (isSpdy(raw)) {
-      const { socket, head } = this.#upgradeToSpdy(request, reply, portForwardProtocol);
-      openSpdySession(socket, { head, stop: this.#options.stop, onStream: startForwarding(target) });
+    if (!isSpdy(raw) && !offeredProtocols(raw).includes(portForwardTunnel)) {
+      const ports = portsOf(queryOf(request));
+      if (typeof ports === 'string') throw new StreamRefusal(400, ports);
+      const { socket, transport, protocol } = this.#upgrade(request, reply, portForwardTunnel);
+      addAbortSignal(stop, transport);
+      serveChannelPortForward(socket, { ...target, ports, protocol });
       return;
     }
-    const isTunnel = offeredProtocols(raw).includes(portForwardTunnel);
-    const ports = isTunnel ? [] : portsOf(queryOf(request));
-    if (typeof ports === 'string') throw new StreamRefusal(400, ports);
-    const { socket, protocol } = this.#upgrade(request, reply, portForwardTunnel);
-    const { stop } = this.#options;
-    const leave = (): void => socket.terminate();
-    stop.addEventListener('abort', leave, { once: true });
-    socket.once('close', () => stop.removeEventListener('abort', leave));
-    if (isTunnel) tunnel(socket, target);
-    else serveChannelPortForward(socket, { ...target, ports, protocol });
+    // As upstream, a runtime's streaming server gets the client's whole session, so that a new connection needs no CRI call.
+    const session = await openSession?.().catch((error: unknown) => {
+      throw new StreamRefusal(500, `unable to upgrade connection: ${messageOf(error)}`);
+    });
+    try {
+      const client = isSpdy(raw)
+        ? this.#upgradeToSpdy(request, reply, portForwardProtocol)
+        : streamOf(this.#upgrade(request, reply, portForwardTunnel).socket);
+      if (session === undefined) openSpdySession(client, { stop, onStream: startForwarding(target) });
+      else joinSockets(addAbortSignal(stop, client), session);
+    } catch (error) {
+      session?.destroy();
+      throw error;
+    }
   }
 
   async #channels(
@@ -189,8 +184,7 @@ class Streaming {
         clock: realTime(clock),
         stop,
       });
-    const { socket, head } = this.#upgradeToSpdy(request, reply, spdyCommandProtocol);
-    return await SpdyConnection.accept(socket, streams, { head, stop });
+    return await SpdyConnection.accept(this.#upgradeToSpdy(request, reply, spdyCommandProtocol), streams, stop);
   }
 
   /**
@@ -201,7 +195,7 @@ class Streaming {
     request: FastifyRequest,
     reply: FastifyReply,
     preferred: string,
-  ): { readonly socket: WebSocket; readonly protocol: string } {
+  ): { readonly socket: WebSocket; readonly transport: Duplex; readonly protocol: string } {
     const { raw } = request;
     if (raw.headers.upgrade === undefined) throw new StreamRefusal(400, 'Upgrade request required');
     if (!isWebSocketRequest(raw))
@@ -214,43 +208,43 @@ class Streaming {
       : (offered.length === 0 ? [''] : offered).find((each) => channelProtocols.includes(each));
     if (protocol === undefined)
       throw new StreamRefusal(403, `requested protocol(s) are not supported: [${offered.join(' ')}]`);
-    const { socket, head } = this.#takeSocket(request, reply);
-    if (head.length > 0) socket.unshift(head);
-    const accepted = acceptWebSocket(raw, socket, protocol);
-    if (accepted === undefined) throw new StreamRefusal(400, 'the client has disconnected');
-    return { socket: accepted, protocol };
+    const transport = this.#takeSocket(request, reply);
+    const socket = acceptWebSocket(raw, transport, protocol);
+    if (socket === undefined) throw new StreamRefusal(400, 'the client has disconnected');
+    return { socket, transport, protocol };
   }
 
   /** Upgrades the request to SPDY/3.1. @throws StreamRefusal */
-  #upgradeToSpdy(request: FastifyRequest, reply: FastifyReply, protocol: string): Upgrade {
+  #upgradeToSpdy(request: FastifyRequest, reply: FastifyReply, protocol: string): Duplex {
     const offered = String(request.raw.headers['x-stream-protocol-version'] ?? '').split(',');
     if (!offered.some((each) => each.trim() === protocol))
       throw new StreamRefusal(
         403,
         `unable to upgrade: unable to negotiate protocol: client supports ${offered.join(',')}, server supports ${protocol}`,
       );
-    const upgrade = this.#takeSocket(request, reply);
+    const socket = this.#takeSocket(request, reply);
     const lines = [
       'HTTP/1.1 101 Switching Protocols',
       'Connection: Upgrade',
       'Upgrade: SPDY/3.1',
       `X-Stream-Protocol-Version: ${protocol}`,
     ];
-    upgrade.socket.write(`${lines.join('\r\n')}\r\n\r\n`);
-    return upgrade;
+    socket.write(`${lines.join('\r\n')}\r\n\r\n`);
+    return socket;
   }
 
   /** Takes over the request's socket from the HTTP server. @throws StreamRefusal */
-  #takeSocket({ raw }: FastifyRequest, reply: FastifyReply): Upgrade {
-    const upgrade = this.#upgrades.get(raw);
-    if (upgrade === undefined) throw new StreamRefusal(400, 'Upgrade request required');
+  #takeSocket({ raw }: FastifyRequest, reply: FastifyReply): Duplex {
+    const socket = this.#upgrades.get(raw);
+    if (socket === undefined) throw new StreamRefusal(400, 'Upgrade request required');
+    if (socket.destroyed) throw new StreamRefusal(400, 'the client has disconnected');
     if (this.#open >= STREAMS_MAX)
       throw new StreamRefusal(429, `unable to upgrade connection: too many open streams (the limit is ${STREAMS_MAX})`);
     this.#open++;
-    upgrade.socket.once('close', () => this.#open--);
+    socket.once('close', () => this.#open--);
     void reply.hijack();
-    reply.raw.detachSocket(upgrade.socket as Socket);
-    return upgrade;
+    reply.raw.detachSocket(socket);
+    return socket;
   }
 }
 
@@ -258,17 +252,10 @@ function isSpdy({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === 'spdy/3.1';
 }
 
-/** Serves port-forward over SPDY tunneled through a WebSocket. */
-function tunnel(socket: WebSocket, target: PortForwardTarget): void {
-  const session = servePortForward({
-    ...target,
-    send(bytes) {
-      const sent = new Promise<void>((resolve) => socket.send(bytes, { binary: true }, () => resolve()));
-      return socket.bufferedAmount > UNSENT_BYTES_MAX ? sent : undefined;
-    },
-  });
-  socket.once('close', () => session.disconnect());
-  receiveInOrder(socket, async (data) => await session.receive(data));
+/** The bytes that are tunneled through a WebSocket. The stream closes once the WebSocket has, and its bytes are read. */
+function streamOf(socket: WebSocket): Duplex {
+  const stream = createWebSocketStream(socket);
+  return stream.once('end', () => stream.destroy());
 }
 
 /** Parses the raw query string, preserving repeated parameters. */

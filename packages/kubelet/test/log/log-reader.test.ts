@@ -60,3 +60,15 @@ await t.test('following a log continues across its rotation', slow, async (t) =>
   for await (const chunk of readLog(logPath, { ...follow, isRunning })) followed.push(chunk.toString());
   t.same(followed, ['first\n', 'last of the old file\n', 'new file\n']);
 });
+
+await t.test('following a log that keeps growing does not ask the runtime after each line', async (t) => {
+  const logPath = join(t.testdir(), '0.log');
+  writeFileSync(logPath, entry('line', 1));
+  const stop = new AbortController();
+  let [lines, checks] = [0, 0];
+  const isRunning = async (): Promise<boolean> => ++checks > 0;
+  for await (const _ of readLog(logPath, { follow: true, timestamps: false, isRunning, signal: stop.signal }))
+    if (++lines < 20) appendFileSync(logPath, entry('line', 1));
+    else stop.abort();
+  t.same({ lines, checks }, { lines: 20, checks: 1 });
+});

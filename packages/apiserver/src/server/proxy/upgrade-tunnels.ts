@@ -2,13 +2,14 @@
 import type { IncomingMessage, RequestOptions } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
+import { createSecureContext, type ConnectionOptions } from 'node:tls';
 import { newBadRequest, newInternalError, newStatusError } from '@naru/api';
 import {
   clientTlsOptions,
   http,
   https,
+  joinSockets,
   onUpgrade,
-  STREAM_DRAIN_MS,
   upgradeResponse,
   type DynamicTls,
   type TlsMaterial,
@@ -74,6 +75,7 @@ interface UpgradeRefusal {
 export class UpgradeTunnels {
   readonly #options: UpgradeTunnelsOptions;
   readonly #sockets = new Set<Duplex>();
+  #tls: { readonly material: TlsMaterial; readonly options: ConnectionOptions } | undefined;
 
   constructor(options: UpgradeTunnelsOptions) {
     this.#options = options;
@@ -156,6 +158,16 @@ export class UpgradeTunnels {
     for (const socket of this.#sockets) socket.destroy();
   }
 
+  /** The TLS options for kubelets. Their context is kept, since parsing the certificates costs about as much as a handshake. */
+  #kubeletTls(): ConnectionOptions {
+    const material = this.#options.tls.current;
+    if (this.#tls?.material !== material) {
+      const options = backendTlsOptions(material);
+      this.#tls = { material, options: { ...options, secureContext: createSecureContext(options) } };
+    }
+    return this.#tls.options;
+  }
+
   async #requestUpgrade(
     url: string,
     raw: HttpRequest,
@@ -174,7 +186,7 @@ export class UpgradeTunnels {
         method,
         headers,
         ...(options?.connect === undefined
-          ? { agent: false, ...backendTlsOptions(this.#options.tls.current) }
+          ? { agent: false, ...this.#kubeletTls() }
           : { createConnection: connectionTo(url, lenientConnector(options.connect)) }),
         maxHeaderSize: CANONICAL_HEAD_BYTES_MAX,
       });
@@ -225,23 +237,6 @@ async function readRefusal(message: IncomingMessage): Promise<UpgradeRefusal> {
     if (bytes > REFUSAL_BYTES_MAX) break;
   }
   return { code: message.statusCode ?? 500, text: Buffer.concat(chunks).toString() };
-}
-
-/** Pipes two sockets to each other. When one closes, the other is flushed and closed. */
-function joinSockets(client: Duplex, backend: Duplex): void {
-  client.pipe(backend).pipe(client);
-  client.on('error', () => backend.destroy());
-  client.once('close', () => {
-    if (!backend.destroyed) backend.end(() => backend.destroy());
-  });
-  backend.on('error', () => undefined);
-  backend.once('close', () => {
-    if (client.destroyed) return;
-    // The output may still be on its way, so the client closes first. Its input is discarded until then.
-    client.unpipe(backend).end().resume();
-    const timer = setTimeout(() => client.destroy(), STREAM_DRAIN_MS).unref();
-    client.once('close', () => clearTimeout(timer));
-  });
 }
 
 /** A backend's serving certificate is verified only if a CA is configured. */

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { familyOf, findOfFamily, ipFamilyNames } from '@naru/api';
 import { messageOf, type Clock, type Logger } from '@naru/component';
-import { RuntimeError } from '../../errors.ts';
+import { ignoreNotFound, RuntimeError } from '../../errors.ts';
 import { presentLogPath } from '../../log/log-path.ts';
 import {
   labels,
@@ -31,7 +31,8 @@ import type { CriClient } from './cri-client.ts';
 import { containerStatsOf, sandboxStatsOf, type ContainerStatsMessage, type SandboxStatsMessage } from './cri-stats.ts';
 import { sandboxMessage } from './sandbox-message.ts';
 import { concurrencyLimit } from '../../concurrency-limit.ts';
-import { attachByUrl, execByUrl, forwardByUrl } from './stream-client.ts';
+import { portForwardProtocol } from '../../streaming/port-forward.ts';
+import { attachByUrl, execByUrl, forwardByUrl, upgradeByUrl } from './stream-client.ts';
 
 /** The polling interval for runtimes without GetContainerEvents: upstream's PLEG relist period. */
 const RELIST_MS = 1000;
@@ -79,16 +80,6 @@ interface SandboxStatusMessage {
 
 /** cri-dockerd reports "not yet" as Go's zero time, which is negative in nanoseconds. */
 const milliseconds = (nanoseconds: number): number => Math.max(0, Math.floor(nanoseconds / 1e6));
-
-/** Resolves with undefined if the call fails with NotFound. */
-async function ignoreNotFound<T>(call: Promise<T>): Promise<T | undefined> {
-  try {
-    return await call;
-  } catch (error) {
-    if (error instanceof RuntimeError && error.code === 'not-found') return undefined;
-    throw error;
-  }
-}
 
 /** The adapter for a CRI v1 runtime. It caches only immutable data: sandbox IPs and the statuses of exited containers. */
 export class CriRuntime implements RuntimeService {
@@ -258,6 +249,10 @@ export class CriRuntime implements RuntimeService {
     return await this.#openForward(
       async () => await forwardByUrl(await this.#url('PortForward', { podSandboxId, port: [port] }), port),
     );
+  }
+
+  async portForwardSession(podSandboxId: string): Promise<Duplex> {
+    return await upgradeByUrl(await this.#url('PortForward', { podSandboxId }), portForwardProtocol);
   }
 
   async reopenContainerLog(containerId: string): Promise<void> {

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { StatusError, type Status } from '@naru/api';
 import { messageOf } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
+import { portForwardProtocol } from '../../streaming/port-forward.ts';
 import { openSpdySession } from '../../streaming/spdy-remote-command.ts';
 import type { SpdySession, SpdyStream } from '../../streaming/spdy-session.ts';
 import type { Attachment, ExecProcess, TerminalSize } from '../../runtime-service.ts';
@@ -28,15 +29,39 @@ function streamUrl(given: string): URL {
   return url;
 }
 
+/** Connects to a streaming URL, and upgrades the connection to SPDY. Rejects with a RuntimeError. */
+export async function upgradeByUrl(given: string, protocol: string): Promise<Duplex> {
+  const url = streamUrl(given);
+  const asked = (url.protocol === 'https:' ? https : http).request(url, {
+    method: 'POST',
+    headers: { Connection: 'Upgrade', Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': protocol },
+    timeout: UPGRADE_TIMEOUT_MS,
+  });
+  const { promise, resolve, reject } = Promise.withResolvers<Duplex>();
+  const fail = (why: string, cause?: unknown): void => reject(new RuntimeError('internal', why, { cause }));
+  asked.once('upgrade', (_response, socket, head) => {
+    socket.setTimeout(0);
+    if (head.length > 0) socket.unshift(head);
+    resolve(socket);
+  });
+  asked.once('response', (response) => {
+    response.resume();
+    fail(`the container runtime rejected the streaming request: HTTP ${response.statusCode}`);
+  });
+  asked.once('timeout', () => asked.destroy(new Error('timed out')));
+  asked.once('error', (error) => fail(`failed to connect to the runtime's streaming server: ${error.message}`, error));
+  asked.end();
+  return await promise;
+}
+
 /** A SPDY connection to a container runtime's streaming server, upgraded from HTTP. */
 class StreamConnection {
   readonly socket: Duplex;
   readonly #session: SpdySession;
 
-  private constructor(socket: Duplex, head: Buffer) {
+  private constructor(socket: Duplex) {
     this.socket = socket;
     this.#session = openSpdySession(socket, {
-      head,
       stop: new AbortController().signal,
       // The server is not expected to open streams.
       onStream: (stream) => {
@@ -48,28 +73,7 @@ class StreamConnection {
 
   /** Rejects with a RuntimeError. */
   static async open(given: string, protocol: string): Promise<StreamConnection> {
-    const url = streamUrl(given);
-    const asked = (url.protocol === 'https:' ? https : http).request(url, {
-      method: 'POST',
-      headers: { Connection: 'Upgrade', Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': protocol },
-      timeout: UPGRADE_TIMEOUT_MS,
-    });
-    const { promise, resolve, reject } = Promise.withResolvers<StreamConnection>();
-    const fail = (why: string, cause?: unknown): void => reject(new RuntimeError('internal', why, { cause }));
-    asked.once('upgrade', (_response, socket, head) => {
-      socket.setTimeout(0);
-      resolve(new StreamConnection(socket, head));
-    });
-    asked.once('response', (response) => {
-      response.resume();
-      fail(`the container runtime rejected the streaming request: HTTP ${response.statusCode}`);
-    });
-    asked.once('timeout', () => asked.destroy(new Error('timed out')));
-    asked.once('error', (error) =>
-      fail(`failed to connect to the runtime's streaming server: ${error.message}`, error),
-    );
-    asked.end();
-    return await promise;
+    return new StreamConnection(await upgradeByUrl(given, protocol));
   }
 
   /** Rejects with a RuntimeError. */
@@ -192,7 +196,7 @@ export async function attachByUrl(url: string, streams: CommandStreams): Promise
  * Connects to the streaming URL from CRI's PortForward. A message on the error stream destroys the connection with that error.
  */
 export async function forwardByUrl(url: string, port: number): Promise<Duplex> {
-  const connection = await StreamConnection.open(url, 'portforward.k8s.io');
+  const connection = await StreamConnection.open(url, portForwardProtocol);
   const headers = { port: String(port), requestid: '0' };
   const error = await connection.stream({ ...headers, streamtype: 'error' });
   error.end();
