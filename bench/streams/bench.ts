@@ -11,7 +11,7 @@ import type { Cost, SideFigures, SideRequest } from './side-process.ts';
 import { streamWork } from './stream-work.ts';
 
 const MACHINE = 'node';
-const ROUNDS = 4;
+const ROUNDS = 3;
 const names = Object.keys(streamWork);
 
 async function measureSide(request: Omit<SideRequest, 'address'>): Promise<SideFigures> {
