@@ -1,4 +1,4 @@
-import { crc32c } from './crc32c.ts';
+import { crc32 } from './crc.ts';
 
 /** Immutable bytes outside the heap, such as a WAL segment or a snapshot. They are readable while anyone retains them. */
 export interface ByteSource {
@@ -6,6 +6,8 @@ export interface ByteSource {
   release(): void;
   /** The result is valid until the next read from any source. @throws Error if it does not match the checksum */
   read(extent: Extent): Buffer;
+  /** Reads ascending extents, with the bytes between them, into one new buffer. @throws like `read` */
+  readAll(extents: readonly Extent[]): readonly Buffer[];
 }
 
 /** A position in a source. */
@@ -27,7 +29,7 @@ export interface Extent extends Place {
 
 /** The result is signed, so that V8 stores it unboxed. */
 export function checksumOf(bytes: Uint8Array): number {
-  return crc32c(bytes) | 0;
+  return crc32(bytes) | 0;
 }
 
 /** The extent of a view of the stored bytes; undefined if `part` is a copy. */

@@ -35,6 +35,22 @@ export class FileSources {
     let file: FileReader | undefined;
     let holders = 0;
     let isClosed = false;
+    const damaged = (cause: unknown): never => {
+      const error = new DamagedFileError(path, cause);
+      this.onDamage(error);
+      throw error;
+    };
+    const fill = (target: Buffer, position: number): Buffer => {
+      if (file === undefined) throw new Error('released bytes must not be accessed');
+      try {
+        if (read(file, target, position) < target.length) throw new Error('it is truncated');
+        return target;
+      } catch (cause) {
+        return damaged(cause);
+      }
+    };
+    const verified = (bytes: Buffer, { checksum }: Extent): Buffer =>
+      checksumOf(bytes) !== checksum ? damaged(new Error('checksum mismatch')) : bytes;
     return {
       retain: () => {
         // Once the file is closed, its name may belong to another.
@@ -47,19 +63,18 @@ export class FileSources {
         file = undefined;
         isClosed = true;
       },
-      read: ({ position, length, checksum }: Extent) => {
-        if (file === undefined) throw new Error('released bytes must not be accessed');
-        if (this.#buffer.length < length) this.#buffer = Buffer.allocUnsafeSlow(length);
-        const bytes = this.#buffer.subarray(0, length);
-        try {
-          if (read(file, bytes, position) < length) throw new Error('it is truncated');
-          if (checksumOf(bytes) !== checksum) throw new Error('checksum mismatch');
-          return bytes;
-        } catch (cause) {
-          const error = new DamagedFileError(path, cause);
-          this.onDamage(error);
-          throw error;
-        }
+      read: (extent) => {
+        if (this.#buffer.length < extent.length) this.#buffer = Buffer.allocUnsafeSlow(extent.length);
+        return verified(fill(this.#buffer.subarray(0, extent.length), extent.position), extent);
+      },
+      readAll: (extents) => {
+        const [first, last] = [extents[0], extents.at(-1)];
+        if (first === undefined || last === undefined) return [];
+        const all = fill(Buffer.allocUnsafe(last.position + last.length - first.position), first.position);
+        return extents.map((extent) => {
+          const start = extent.position - first.position;
+          return verified(all.subarray(start, start + extent.length), extent);
+        });
       },
     };
   }

@@ -14,7 +14,7 @@ import {
   type Refusal,
 } from './operation.ts';
 import type { VersionArchive } from './version-archive.ts';
-import { ArchivedVersion, sizeOf, type Version } from './version.ts';
+import { AppliedVersion, ArchivedVersion, sizeOf, type Version } from './version.ts';
 
 const BTree = sortedBtree.default;
 type Tree = InstanceType<typeof BTree<string, KeyRecord>>;
@@ -177,14 +177,17 @@ export class MvccStore implements Disposable {
       create: previous?.create ?? main,
       version: (previous?.version ?? 0) + 1,
       lease,
-      value: operation.ignoreValue && previous !== undefined ? previous.value : operation.value.toString('latin1'),
+      value: '',
     };
-    const archived = operation.ignoreValue
-      ? previous instanceof ArchivedVersion
-        ? this.archive?.keepAt(version, previous)
-        : undefined
-      : this.archive?.keep(version, operation.value, this.#stored);
-    this.#append(record, version, archived);
+    if (operation.ignoreValue && previous !== undefined) {
+      version.value = previous.value;
+      const archived = previous instanceof ArchivedVersion ? this.archive?.keepAt(version, previous) : undefined;
+      this.#append(record, version, archived);
+    } else {
+      const archived = this.archive?.keep(version, operation.value, this.#stored);
+      if (archived === undefined) version.value = operation.value.toString('latin1');
+      this.#append(record, archived === undefined ? version : new AppliedVersion(version, operation.value), archived);
+    }
     this.leases.move(key, previous?.lease ?? 0n, lease);
     return { type: 'put', revision: main, previous: operation.prevKv ? previous : undefined };
   }

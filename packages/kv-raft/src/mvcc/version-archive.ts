@@ -47,6 +47,10 @@ class UnsavedRun implements ByteSource {
   read(): Buffer {
     return this.#bytes;
   }
+
+  readAll(extents: readonly Extent[]): readonly Buffer[] {
+    return extents.map(() => this.#bytes);
+  }
 }
 
 interface VersionArchiveOptions {

@@ -70,13 +70,40 @@ export class ArchivedVersion extends Archived implements Version {
   }
 }
 
+/** A change whose large value is still a view of its log entry, so that watchers need neither a copy nor a read. */
+export class AppliedVersion implements Version {
+  readonly key: string;
+  readonly main: number;
+  readonly sub: number;
+  readonly create: number;
+  readonly version: number;
+  readonly lease: bigint;
+  readonly view: Buffer;
+
+  constructor(from: Omit<Version, 'value'>, view: Buffer) {
+    this.key = from.key;
+    this.main = from.main;
+    this.sub = from.sub;
+    this.create = from.create;
+    this.version = from.version;
+    this.lease = from.lease;
+    this.view = view;
+  }
+
+  get value(): string {
+    return this.view.toString('latin1');
+  }
+}
+
 /** The length of a value, without reading it from the archive. */
 export function valueLength(version: Version): number {
+  if (version instanceof AppliedVersion) return version.view.length;
   return version instanceof ArchivedVersion ? version.length : version.value.length;
 }
 
-/** A copy of a value's bytes. */
+/** A value's bytes, which stay valid but must not be changed. */
 export function valueBytes(version: Version): Buffer {
+  if (version instanceof AppliedVersion) return version.view;
   return version instanceof ArchivedVersion ? Buffer.from(version.bytes()) : Buffer.from(version.value, 'latin1');
 }
 

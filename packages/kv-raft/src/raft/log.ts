@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SlabAllocator } from '../codec/slab-allocator.ts';
-import { archiveEntry, readEntry, type ArchivedEntry, type EntryArchive } from './entry-archive.ts';
+import { archiveEntry, readEntries, type ArchivedEntry, type EntryArchive } from './entry-archive.ts';
 import type { Entry, SnapshotMetadata } from './message.ts';
 
 /** Per-entry overhead in a message or the WAL, in addition to the entry's data. */
@@ -188,7 +188,7 @@ export class RaftLog {
 
   /** The entries between two positions of #entries, with their data. */
   #read(start: number, end?: number): readonly Entry[] {
-    return this.#entries.slice(start, end).map(readEntry);
+    return readEntries(this.#entries.slice(start, end));
   }
 
   /** Returns the configuration changes at the start of the log, which add the initial members. Empty after compaction. */

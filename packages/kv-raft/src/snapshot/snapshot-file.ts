@@ -1,4 +1,4 @@
-import { crc32c } from '../codec/crc32c.ts';
+import { crc32c } from '../codec/crc.ts';
 import { ByteReader, ByteWriter, DecodeError } from '../codec/bytes.ts';
 import { ChunkReader } from '../codec/chunk-reader.ts';
 import type { ConfState, SnapshotMetadata } from '../raft/message.ts';

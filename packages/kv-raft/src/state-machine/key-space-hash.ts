@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { crc32 } from 'node:zlib';
 import { EtcdError } from '@naru/etcd';
+import { crc32 } from '../codec/crc.ts';
 import { payloadParts } from './payload-parts.ts';
 import { recordPayloads } from './snapshot.ts';
 import type { MvccStore } from '../mvcc/store.ts';
@@ -49,7 +49,7 @@ async function hashAt(store: MvccStore, revision: number, now?: () => number): P
   const at = { revision, compactRevision: store.compactRevision };
   const unpin = store.pin();
   try {
-    let hash = crc32(`${at.revision}/${at.compactRevision}`);
+    let hash = crc32(Buffer.from(`${at.revision}/${at.compactRevision}`));
     for (const payload of recordPayloads(store, at)) {
       // Skip the payload's type byte, so that the hash does not depend on payload boundaries, which can differ between members.
       let start = 1;

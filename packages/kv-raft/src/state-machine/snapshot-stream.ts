@@ -5,8 +5,8 @@
  *   frame  = length:u32  crc32:u32 (of the payload)  payload      all little endian; payloads: see snapshot.ts
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { crc32 } from 'node:zlib';
 import { ChunkReader } from '../codec/chunk-reader.ts';
+import { crc32 } from '../codec/crc.ts';
 import type { ByteSource } from '../codec/extent.ts';
 import type { SnapshotOptions } from '../consensus.ts';
 import { payloadParts } from './payload-parts.ts';

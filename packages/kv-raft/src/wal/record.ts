@@ -1,4 +1,4 @@
-import { crc32c } from '../codec/crc32c.ts';
+import { crc32c } from '../codec/crc.ts';
 import { ByteReader, DecodeError, type ByteWriter } from '../codec/bytes.ts';
 import type { Entry, HardState } from '../raft/message.ts';
 

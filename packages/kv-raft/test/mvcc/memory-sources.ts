@@ -22,6 +22,7 @@ export class MemorySources {
         assert.equal(checksumOf(part), checksum);
         return part;
       },
+      readAll: (extents) => extents.map((each) => source.read(each)),
     };
     return source;
   }

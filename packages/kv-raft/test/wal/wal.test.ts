@@ -6,7 +6,7 @@ import { SeededRandom, SimulatedDisk, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { testSeeds } from '@naru/testkit/scale';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
-import { readEntry } from '../../src/raft/entry-archive.ts';
+import { readEntries, readEntry } from '../../src/raft/entry-archive.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { WalCorruptError } from '../../src/wal/replay.ts';
 import { Wal, type WalOptions } from '../../src/wal/wal.ts';
@@ -51,7 +51,21 @@ await t.test('the WAL on real files', async (t) => {
       opened.replay.entries.map((each) => 'data' in each),
       [true, true, false, false, false],
     );
-    t.same(opened.replay.entries.map(readEntry), [...entries(1, 2), ...entries(3, 5, 2)]);
+    t.same(readEntries(opened.replay.entries), [...entries(1, 2), ...entries(3, 5, 2)]);
+    await opened.wal.close();
+  });
+
+  await t.test('entries that are read together span records and segments, and each is checked', async (t) => {
+    const at = options({ segmentBytes: 150_000 });
+    const written = Array.from({ length: 40 }, (_, i) => entry(i + 1, 1, `<${i}>`.repeat(i === 9 ? 30_000 : 2000)));
+    const wal = await Wal.create(at, metadata);
+    for (let i = 0; i < written.length; i += 4) await wal.append({ entries: written.slice(i, i + 4) });
+    await wal.close();
+    const opened = await openWal(at, { keptBytesMax: 0 });
+    t.same(readEntries(opened.replay.entries), written);
+    const path = await lastSegment(at);
+    await writeFile(path, (await readFile(path, 'latin1')).replace('<39>', '<00>'), 'latin1');
+    t.throws(() => readEntries(opened.replay.entries), { name: 'DamagedFileError' });
     await opened.wal.close();
   });
 

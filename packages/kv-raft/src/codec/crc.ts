@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module';
+import { crc32 as zlibCrc32 } from 'node:zlib';
 import type * as Crc32 from '@node-rs/crc32';
 
 type Checksum = (bytes: Uint8Array, initial?: number) => number;
@@ -20,18 +21,28 @@ export function portableCrc32c(): Checksum {
   };
 }
 
-function load(): Checksum {
+interface Checksums {
+  readonly crc32: Checksum;
+  readonly crc32c: Checksum;
+}
+
+function load(): Checksums {
   try {
-    return (createRequire(import.meta.url)('@node-rs/crc32') as typeof Crc32).crc32c;
+    return createRequire(import.meta.url)('@node-rs/crc32') as typeof Crc32;
   } catch {
     // The platform has no build of the addon, or Yarn Plug'n'Play installed it and this process lacks Yarn's loader.
-    return portableCrc32c();
+    return { crc32: zlibCrc32, crc32c: portableCrc32c() };
   }
 }
 
-let checksum: Checksum | undefined;
+let checksums: Checksums | undefined;
 
 /** CRC-32C, with the native addon if it can be loaded. */
 export function crc32c(bytes: Uint8Array, initial?: number): number {
-  return (checksum ??= load())(bytes, initial);
+  return (checksums ??= load()).crc32c(bytes, initial);
+}
+
+/** zlib's CRC-32. The addon computes it faster than zlib does, and faster than CRC-32C. */
+export function crc32(bytes: Uint8Array, initial?: number): number {
+  return (checksums ??= load()).crc32(bytes, initial);
 }
