@@ -1,9 +1,10 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { nativeProxies } from '@naru/node';
+import { nativeProxies, type NativeProxyName } from '@naru/node';
 import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
 import { ensureH2load, ensureWrk } from '../../scripts/programs.ts';
+import type { Bench } from '../bench.ts';
 import { none } from '../compare.ts';
 import { commandAtCommit } from '../command-at-commit.ts';
 import { h2load } from '../h2load.ts';
@@ -27,6 +28,7 @@ import {
 const CONNECTIONS = 64;
 const INGRESSES = 1000;
 const SECONDS = 3;
+const THROUGHPUT = { kind: 'at least', ratio: 0.8 } as const;
 const names = [...nativeProxies, 'commit'] as const;
 
 const usage = `usage: npm run bench -- ingress [--quick] [--only NAME[,NAME…]] [--commit COMMIT]
@@ -46,25 +48,32 @@ async function total(pid: number, figureOf: (pid: number) => Promise<number>): P
   return figures.reduce((sum, each) => sum + (each || 0), 0);
 }
 
-async function measure({ url, pid }: RunningProxy, lua = 'get.lua') {
-  const seconds = SECONDS;
+/** Adds the proxy's CPU time per request, in microseconds, to the figures of a load. */
+async function withCpu<T extends { readonly perSecond: number }>(pid: number, load: () => Promise<T>) {
   const before = await total(pid, cpuSecondsOf);
+  const figures = await load();
+  return { ...figures, cpu: (((await total(pid, cpuSecondsOf)) - before) * 1e6) / (figures.perSecond * SECONDS) };
+}
+
+async function measure({ url, pid }: RunningProxy, lua = 'get.lua') {
   const script = join(import.meta.dirname, lua);
-  const { perSecond, p50Ms, p99Ms } = await wrk({ url, script, connections: CONNECTIONS, seconds });
-  const cpu = ((await total(pid, cpuSecondsOf)) - before) * 1e6;
-  return { perSecond, p50Ms, p99Ms, cpu: cpu / (perSecond * seconds), memory: await total(pid, proportionalMiBOf) };
+  const load = async () => await wrk({ url, script, connections: CONNECTIONS, seconds: SECONDS });
+  const { perSecond, p50Ms, p99Ms, cpu } = await withCpu(pid, load);
+  return { perSecond, p50Ms, p99Ms, cpu, memory: await total(pid, proportionalMiBOf) };
 }
 
 type Figures = Awaited<ReturnType<typeof measure>>;
 type Load = (proxy: RunningProxy) => Promise<Partial<Figures>>;
 
+const inHttp2 =
+  (bodyFile?: string): Load =>
+  async ({ httpsUrl: url, pid }) =>
+    await withCpu(pid, async () => ({
+      perSecond: await h2load({ url, host: HOST, bodyFile, connections: CONNECTIONS, seconds: SECONDS }),
+    }));
+
 /** The loads besides GET in HTTP/1.1. */
 function otherLoads(bodyFile: string): Readonly<Record<string, Load>> {
-  const inHttp2 =
-    (body?: string): Load =>
-    async ({ httpsUrl: url }) => ({
-      perSecond: await h2load({ url, host: HOST, bodyFile: body, connections: CONNECTIONS, seconds: SECONDS }),
-    });
   return {
     'POST 1 KiB': async (proxy) => await measure(proxy, 'post.lua'),
     'GET in HTTP/2': inHttp2(),
@@ -100,6 +109,39 @@ const rowsOf = (row: Compared, ratioMin: number): readonly Row[] => [
   row('memory, with the controller', 'MiB', 'memory'),
 ];
 
+/** Starts the backend and an API server with its Ingress. `ingress` is the command that serves it. */
+async function prepare(stack: AsyncDisposableStack) {
+  await ensureH2load();
+  const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
+  stack.defer(async () => await rm(dir, { recursive: true, force: true }));
+  const program = (await componentCommand(console.error))('ingress');
+  await leaveProxyCpu(stack);
+  const backend = await startBackend(stack, dir);
+  const flags = [`--master=${(await startApi(stack, backend, 1)).server}`, '--access-log=false'];
+  return { dir, backend, flags, ingress: [...program, ...flags] as const };
+}
+
+const proxyFlags = async (name: NativeProxyName): Promise<readonly string[]> => [
+  `--proxy=${name}`,
+  `--proxy-program=${await programOf(name)}`,
+  '--proxy-workers=1',
+];
+
+/** One row of `benchIngress`, for the benchmarks that have rows of several components. */
+export const nginxHttp2Bench: Bench = {
+  names: ['nginx-http2'],
+  usage: 'Compares a GET in HTTP/2 through naru with nginx, and through nginx configured by hand.\n',
+  sides: { ours: 'naru + nginx', theirs: 'by hand' },
+  async measure({ quick }, rows) {
+    await using stack = new AsyncDisposableStack();
+    const { dir, backend, ingress } = await prepare(stack);
+    const native = await startIngress(stack, [...ingress, ...(await proxyFlags('nginx'))]);
+    const byHand = await startByHand(stack, 'nginx', { dir, backend, isMinimal: false });
+    const row = await sideBySide(native, byHand, quick ? 1 : 5, inHttp2());
+    rows.push({ ...row('GET in HTTP/2 through nginx'), must: THROUGHPUT }, row('  CPU', 'µs/op', 'cpu'));
+  },
+};
+
 /** Prints the figures of naru's ingress beside those of the proxies that people use in its place. */
 export async function benchIngress(args: readonly string[]): Promise<void> {
   const options = benchOptions(args, { names, usage, takesCommit: true });
@@ -107,28 +149,16 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
   const { commit, only } = options;
   if (commit === undefined && only.join() === 'commit') throw new Error(`--only commit requires --commit\n${usage}`);
   await ensureWrk();
-  await ensureH2load();
   const rounds = options.quick ? 1 : 9;
   await using shared = new AsyncDisposableStack();
-  const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
-  shared.defer(async () => await rm(dir, { recursive: true, force: true }));
+  const { dir, backend, flags, ingress } = await prepare(shared);
   const bodyFile = join(dir, 'body');
   await writeFile(bodyFile, 'x'.repeat(1024));
-  await leaveProxyCpu(shared);
-  const backend = await startBackend(shared, dir);
-  const flags = [`--master=${(await startApi(shared, backend, 1)).server}`, '--access-log=false'];
-  const ingress = (await componentCommand(console.error))('ingress');
-  const builtIn = await startIngress(shared, [...ingress, ...flags]);
+  const builtIn = await startIngress(shared, ingress);
   for (const name of nativeProxies.filter((each) => only.includes(each))) {
     print(`measuring ${name}`);
     await using stack = new AsyncDisposableStack();
-    const command = [
-      ...ingress,
-      ...flags,
-      `--proxy=${name}`,
-      `--proxy-program=${await programOf(name)}`,
-      '--proxy-workers=1',
-    ] as const;
+    const command = [...ingress, ...(await proxyFlags(name))] as const;
     const native = await startIngress(stack, command);
     const logging = await startIngress(stack, [
       'sh',
@@ -143,12 +173,12 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
     const rate = async (work: string, ours: RunningProxy, theirs = byHand, load?: Load): Promise<Row> =>
       (await sideBySide(ours, theirs, Math.min(rounds, 3), load))(work);
     using table = new ResultTable({ ours: `naru + ${name}`, theirs: 'by hand' });
-    table.push(...rowsOf(await sideBySide(native, byHand, rounds), 0.8));
+    table.push(...rowsOf(await sideBySide(native, byHand, rounds), THROUGHPUT.ratio));
     for (const [work, load] of Object.entries(otherLoads(bodyFile))) {
       const row = (await sideBySide(native, byHand, Math.min(rounds, 5), load))(work);
       // HAProxy needs a connection for each write; see decision 0010.
       table.push(
-        name === 'haproxy' && work.startsWith('POST') ? row : { ...row, must: { kind: 'at least', ratio: 0.8 } },
+        name === 'haproxy' && work.startsWith('POST') ? row : { ...row, must: THROUGHPUT },
       );
     }
     table.push(await rate('GET, against a minimal configuration', native, minimal));
@@ -157,7 +187,7 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
         'GET in HTTP/2, against a minimal configuration',
         native,
         minimal,
-        otherLoads(bodyFile)['GET in HTTP/2'],
+        inHttp2(),
       ),
     );
     table.push(await rate("GET, with naru's access log", logging));

@@ -92,8 +92,8 @@ const furtherHeaders = [
 ] as const;
 
 /**
- * A proxy that is configured by hand, for one host. Like naru's, it streams bodies and sends all forwarding headers. A minimal one
- * sends only X-Forwarded-For, and nginx then buffers bodies, which is faster but delays streamed responses.
+ * A proxy that is configured by hand, for one host. Like naru's, it sends all forwarding headers. Like ingress-nginx, nginx buffers
+ * requests and streams responses. A minimal one sends only X-Forwarded-For, and nginx then buffers responses too.
  */
 export async function startByHand(
   stack: AsyncDisposableStack,
@@ -113,7 +113,7 @@ export async function startByHand(
       `upstream web { server 127.0.0.1:${backend}; keepalive 64; keepalive_requests 1000000000; }
 server { listen 127.0.0.1:${port}; listen 127.0.0.1:${httpsPort} ssl http2; ssl_certificate ${pem}; ssl_certificate_key ${pem};
 ssl_protocols TLSv1.3; server_name ${HOST}; location / {
-  proxy_pass http://web; ${isMinimal ? '' : 'proxy_buffering off; proxy_request_buffering off;'} proxy_http_version 1.1; proxy_set_header connection ''; proxy_set_header host $host;
+  proxy_pass http://web; ${isMinimal ? '' : 'proxy_buffering off;'} proxy_http_version 1.1; proxy_set_header connection ''; proxy_set_header host $host;
   proxy_set_header x-forwarded-for $remote_addr; ${headers.map(([header, value]) => `proxy_set_header ${header} ${value};`).join(' ')} } }`,
       httpsPort,
     );
