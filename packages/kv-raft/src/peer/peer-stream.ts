@@ -29,6 +29,8 @@ import {
 
 /** Maximum bytes buffered for a slow peer. Further messages are dropped, and Raft retransmits as needed. */
 const QUEUE_BYTES_MAX = 32 << 20;
+/** Frames of this size reuse a buffer, because new ones would cause page faults and full garbage collections. */
+const REUSED_BYTES = { min: 64 << 10, max: 1 << 20 };
 const BACKOFF = { baseMs: 20, maxMs: 1000, jitter: 0.2 };
 const CONNECT_TIMEOUT_MS = 2000;
 /** Older releases answer several pings with one byte, so the unanswered ones can accumulate. */
@@ -92,6 +94,8 @@ export class PeerStream {
   #openedAt: number | undefined;
   #cancelTimer: Cancel | undefined;
   #closed = false;
+  /** Set while no write uses it. */
+  #spareWriter: ByteWriter | undefined;
 
   constructor(options: PeerStreamOptions) {
     this.#options = options;
@@ -115,12 +119,20 @@ export class PeerStream {
       this.stats.sentFailures += messages.length;
       return false;
     }
-    const writer = new ByteWriter(estimateFrameBytes(messages));
+    const bytes = estimateFrameBytes(messages);
+    const isReused = bytes >= REUSED_BYTES.min && bytes <= REUSED_BYTES.max;
+    const writer = (isReused ? this.#takeSpareWriter() : undefined) ?? new ByteWriter(bytes);
     for (const message of messages) writeFrame(writer, message);
-    const frames = writer.view();
-    this.stats.sentBytes += frames.length;
-    request.write(frames);
+    this.stats.sentBytes += writer.length;
+    request.write(writer.view(), isReused ? () => (this.#spareWriter = writer) : undefined);
     return true;
+  }
+
+  #takeSpareWriter(): ByteWriter | undefined {
+    const writer = this.#spareWriter;
+    this.#spareWriter = undefined;
+    writer?.reset();
+    return writer;
   }
 
   /** Reconnects immediately if the stream is in backoff. */

@@ -1,3 +1,4 @@
+import { isAscii } from 'node:buffer';
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
@@ -121,11 +122,12 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
   app.removeAllContentTypeParsers();
   // fastify caches the lookup only for a named type.
   for (const type of ['application/json', '*'])
-    app.addContentTypeParser(type, { parseAs: 'string' }, (_request, body, done) => {
-      rpcs.bytes.received += Buffer.byteLength(body);
+    app.addContentTypeParser(type, { parseAs: 'buffer' }, (_request, body, done) => {
+      rpcs.bytes.received += body.length;
       try {
+        const text = body.toString(isAscii(body as Buffer) ? 'latin1' : 'utf8');
         // An empty body is the empty message.
-        done(null, (body as string).trim() === '' ? {} : JSON.parse(body as string));
+        done(null, text.trim() === '' ? {} : JSON.parse(text));
       } catch (error) {
         done(jsonError(error), undefined);
       }
