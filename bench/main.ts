@@ -11,6 +11,7 @@ import { kvBench } from './kv/bench.ts';
 import { describeMachine, print } from './machine.ts';
 import { proxyBench } from './proxy/bench.ts';
 import { regressionBench } from './regression/bench.ts';
+import { requestsBench } from './requests/bench.ts';
 import { benchScale } from './scale/bench.ts';
 import { schedulerBench } from './scheduler/bench.ts';
 import { scrapeBench } from './scrape/bench.ts';
@@ -27,6 +28,7 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   kv: commandOf(kvBench),
   proxy: commandOf(proxyBench),
   regression: commandOf(regressionBench),
+  requests: commandOf(requestsBench),
   scale: benchScale,
   scheduler: commandOf(schedulerBench),
   scrape: commandOf(scrapeBench),

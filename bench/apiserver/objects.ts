@@ -13,14 +13,14 @@ function probe(path: string, periodSeconds: number): object {
 }
 
 /** A Pod of a ReplicaSet. */
-export function pod(name: string): object {
+export function pod(name: string, namespace = NAMESPACE): object {
   const labels = { app: 'web', 'app.kubernetes.io/name': 'web', tier: 'frontend', 'pod-template-hash': '6d4cf56db6' };
   return {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
       name,
-      namespace: NAMESPACE,
+      namespace,
       generateName: 'web-6d4cf56db6-',
       labels,
       annotations: { 'prometheus.io/scrape': 'true', 'prometheus.io/port': '8080' },
@@ -110,5 +110,26 @@ export function configMap(name: string): object {
     kind: 'ConfigMap',
     metadata: { name, namespace: NAMESPACE, labels: { app: 'web' } },
     data: { 'settings.properties': line.repeat(Math.ceil(900 / line.length)) },
+  };
+}
+
+/** A Deployment of such Pods. */
+export function deployment(name: string): object {
+  const { spec } = pod(name) as { readonly spec: object };
+  const labels = { app: name };
+  return {
+    apiVersion: 'apps/v1',
+    kind: 'Deployment',
+    metadata: { name, labels },
+    spec: { replicas: 2, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+  };
+}
+
+export function service(name: string): object {
+  return {
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: { name, labels: { app: name } },
+    spec: { selector: { app: name }, ports: [{ name: 'http', port: 80, targetPort: 'http' }] },
   };
 }
