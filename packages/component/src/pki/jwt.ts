@@ -20,10 +20,17 @@ export function keyIdOf(publicKey: KeyObject): string {
     .digest('base64url');
 }
 
-const serviceAccountHeader = (privateKey: KeyObject): JwsHeader => ({
-  alg: jwsAlgorithmOf(privateKey),
-  kid: keyIdOf(createPublicKey(privateKey)),
-});
+/** Exporting a public key takes about as long as a signature. */
+const serviceAccountHeaders = new WeakMap<KeyObject, JwsHeader>();
+
+function serviceAccountHeader(privateKey: KeyObject): JwsHeader {
+  const header = serviceAccountHeaders.get(privateKey) ?? {
+    alg: jwsAlgorithmOf(privateKey),
+    kid: keyIdOf(createPublicKey(privateKey)),
+  };
+  serviceAccountHeaders.set(privateKey, header);
+  return header;
+}
 
 /** Decodes a JWT without verifying it, for example to find its issuer. Returns undefined if it is malformed. */
 export function decodeJwt(token: string): { readonly header: Claims; readonly claims: Claims } | undefined {
