@@ -1,7 +1,7 @@
 import { ProtobufMessages } from '../src/protobuf/messages.ts';
 import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
 
-const watchEvent = ProtobufMessages.load().messages.ofKind('meta.k8s.io/v1', 'WatchEvent');
+const watchEvent = ProtobufMessages.load().ofKind('meta.k8s.io/v1', 'WatchEvent');
 
 /** Decodes a watch frame, given without its length prefix. */
 export function decodeEvent(

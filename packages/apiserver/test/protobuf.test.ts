@@ -5,7 +5,6 @@ import t, { containing } from '@naru/testkit/tap';
 import { propertyRuns } from '@naru/testkit/scale';
 import { apiVersionOf, builtInResources, configMaps as configMapResource, newExpired, schemaOf } from '@naru/api';
 import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
-import { parseWithRawFields } from '../src/protobuf/raw-fields.ts';
 import { protobufEncoder } from '../src/server/handlers/protobuf-response.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 import { decodeEvent } from './protobuf-events.ts';
@@ -100,8 +99,7 @@ await t.test('the server accepts and returns protobuf', async (t) => {
   await using api = await ApiFixture.start(store);
 
   const ask = async (method: string, path: string, body?: object, accept = protobufType): Promise<Answer> => {
-    const content =
-      body === undefined ? {} : { type: protobufType, raw: protobufCodec.encode(body as Record<string, unknown>) };
+    const content = body === undefined ? {} : { type: protobufType, raw: protobufCodec.encode(body) };
     const answer = await api.request(method, path, { ...content, headers: { accept } });
     const { bytes } = answer;
     const type = answer.headers.get('content-type') ?? '';
@@ -209,17 +207,40 @@ function readEvent(bytes: Buffer): [string, Record<string, unknown>] {
   return [type, object];
 }
 
-await t.test('managedFields are encoded alike whether they are parsed or left as text', async (t) => {
-  const text = fc.string({ unit: fc.constantFrom('{', '}', '"', '\\', '<', 'é', 'a', ',"fieldsV1":{') });
-  const fields = fc.dictionary(text, fc.dictionary(text, fc.constant({})));
-  const entry = fc.record({ manager: text, fieldsV1: fields }, { requiredKeys: ['manager'], noNullPrototype: true });
-  const metadata = fc.record({ name: text, managedFields: fc.array(entry, { maxLength: 3 }) });
-  const revision = fc.record({ metadata, data: fc.oneof(fc.constant({}), fc.record({ metadata })) });
-  const property = fc.property(revision, (own) => {
-    const object = { kind: 'ControllerRevision', apiVersion: 'apps/v1', ...own };
-    return protobufCodec
-      .encode(parseWithRawFields(Buffer.from(JSON.stringify(object))))
-      .equals(protobufCodec.encode(object));
+await t.test('text of any length and content survives transcoding, in any layout of the JSON', async (t) => {
+  const unit = fc.constantFrom('{', '}', ']', '"', '\\', '<', '\n', 'é', '😀', 'a', 'b'.repeat(61), 'c'.repeat(9000));
+  const text = fc.string({ unit });
+  const options = { noNullPrototype: true };
+  const fieldsV1 = fc.dictionary(text, fc.dictionary(text, fc.constant({}), options), options);
+  const entry = fc.record({ manager: fc.constant('m'), fieldsV1 }, options);
+  const metadata = fc.record({ managedFields: fc.array(entry, { minLength: 1, maxLength: 3 }) }, options);
+  const data = fc.dictionary(text, text, { ...options, minKeys: 1 });
+  const property = fc.property(metadata, data, fc.jsonValue(), fc.nat(2), (meta, values, unknown, indent) => {
+    const known = { metadata: meta, data: values, kind: 'ConfigMap', apiVersion: 'v1' };
+    const json = JSON.stringify({ dat: unknown, ...known, datas: unknown, immutable: null }, null, indent);
+    return isDeepStrictEqual(protobufCodec.decode(protobufCodec.transcode(Buffer.from(json))), known);
+  });
+  t.doesNotThrow(() => fc.assert(property, propertyRuns(100)));
+});
+
+await t.test('integers keep their sign and all 64 bits', async (t) => {
+  for (const revision of ['1', '128', '4294967296', '-1', '9223372036854775807', '-9223372036854775808']) {
+    const json = `{"kind":"ControllerRevision","apiVersion":"apps/v1","revision":${revision}}`;
+    t.equal(JSON.stringify(protobufCodec.decode(protobufCodec.transcode(Buffer.from(json)))), json);
+  }
+});
+
+await t.test('a stored CRD whose nested schema has values of the wrong types is still encoded', async (t) => {
+  const keys = ['items', 'additionalProperties', 'dependencies', 'properties', 'required', 'maxLength', 'type', 'enum'];
+  const schemas = fc.dictionary(fc.constantFrom(...keys, 'minimum', 'nullable', 'not'), fc.jsonValue());
+  const property = fc.property(schemas, (schema) => {
+    const spec = { versions: [{ schema: { openAPIV3Schema: schema } }], group: 'last' };
+    const bytes = protobufCodec.encode({
+      kind: 'CustomResourceDefinition',
+      apiVersion: 'apiextensions.k8s.io/v1',
+      spec,
+    });
+    return (protobufCodec.decode(bytes)['spec'] as typeof spec).group === 'last';
   });
   t.doesNotThrow(() => fc.assert(property, propertyRuns(200)));
 });

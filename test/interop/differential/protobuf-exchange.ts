@@ -14,7 +14,11 @@ const aliases = new Map(Object.values(betaResources).map(([group, version]) => [
 export function encodeBody(json: string): Buffer | undefined {
   try {
     const object = parseJson(json);
-    return isJsonObject(object) ? protobufCodec.encode(object) : undefined;
+    if (!isJsonObject(object)) return undefined;
+    // A ConfigMap's data cannot be a list in protobuf. The recorded request has the items under their indexes.
+    if (object['kind'] === 'ConfigMap' && Array.isArray(object['data']))
+      object['data'] = Object.fromEntries(object['data'].entries());
+    return protobufCodec.encode(object);
   } catch {
     return undefined;
   }

@@ -45,18 +45,20 @@ export const isList = (type: Protobuf.Type): boolean => type.options?.['list'] =
 
 export class ProtobufMessages {
   readonly #root: Protobuf.Root;
+  /** `lookup` is slow. */
+  readonly #found = new Map<string, Protobuf.Type>();
 
   private constructor(root: Protobuf.Root) {
     this.#root = root;
   }
 
-  static load(): { readonly messages: ProtobufMessages; readonly protobuf: typeof Protobuf } {
+  static load(): ProtobufMessages {
     const protobuf = createRequire(import.meta.url)('#protobufjs') as typeof Protobuf;
     // CRD schemas can nest deeper than the library's default. A message is at most two levels of JSON.
     for (const each of [protobuf.util, protobuf.Reader]) each.recursionLimit = DEPTH_MAX / 2;
     const root = protobuf.Root.fromJSON(readBuiltInMessages());
     root.resolveAll();
-    return { messages: new ProtobufMessages(root), protobuf };
+    return new ProtobufMessages(root);
   }
 
   /** Returns the protobuf message type of a kind, if it has one. */
@@ -70,7 +72,12 @@ export class ProtobufMessages {
   }
 
   named(name: string): Protobuf.Type | undefined {
+    const known = this.#found.get(name);
+    if (known !== undefined) return known;
     const found = this.#root.lookup(`.${name}`);
-    return found !== null && 'fieldsArray' in found ? (found as Protobuf.Type) : undefined;
+    if (found === null || !('fieldsArray' in found)) return undefined;
+    // Not under `name`, which a client can spell in many ways.
+    this.#found.set(found.fullName.slice(1), found as Protobuf.Type);
+    return found as Protobuf.Type;
   }
 }

@@ -9,15 +9,14 @@
  * Fields that are not pointers in Go are sent even if they are zero.
  */
 import type * as Protobuf from 'protobufjs';
+import { JsonCursor, OPEN_OBJECT } from '../storage/json-scan.ts';
 import { ProtobufMessages } from './messages.ts';
 import { readMessage } from './protobuf-reader.ts';
 import { ProtobufWriter } from './protobuf-writer.ts';
 
-type Json = Readonly<Record<string, unknown>>;
-
-interface TypeMeta {
-  readonly apiVersion?: string;
-  readonly kind?: string;
+export interface TypeMeta {
+  readonly apiVersion: string;
+  readonly kind: string;
 }
 
 const magic = Buffer.from('k8s\0');
@@ -33,26 +32,18 @@ export function isProtobuf(bytes: Buffer): boolean {
   return bytes.subarray(0, magic.length).equals(magic);
 }
 
-interface Loaded {
-  readonly messages: ProtobufMessages;
-  readonly writer: ProtobufWriter;
-}
-
-/** The codec's only state is the message definitions, which are loaded on first use. */
+/** The message definitions are loaded on first use. */
 class ProtobufCodec {
-  #loaded: Loaded | undefined;
+  #loaded: ProtobufMessages | undefined;
+  readonly #writer = new ProtobufWriter();
 
-  #load(): Loaded {
-    if (this.#loaded === undefined) {
-      const { messages, protobuf } = ProtobufMessages.load();
-      this.#loaded = { messages, writer: new ProtobufWriter(protobuf) };
-    }
-    return this.#loaded;
+  get #messages(): ProtobufMessages {
+    return (this.#loaded ??= ProtobufMessages.load());
   }
 
   /** Whether a kind has a protobuf message. */
   supports(apiVersion: string, kind: string): boolean {
-    return this.#load().messages.ofKind(apiVersion, kind) !== undefined;
+    return this.#messages.ofKind(apiVersion, kind) !== undefined;
   }
 
   /**
@@ -62,50 +53,51 @@ class ProtobufCodec {
   decode(body: Buffer, aliases?: ReadonlyMap<string, string>): Record<string, unknown> {
     if (!isProtobuf(body))
       throw new Error('provided data does not appear to be a protobuf message, expected prefix "k8s\\0"');
-    const { messages } = this.#load();
-    const { typeMeta, raw } = readMessage(this.#unknown(messages), body.subarray(magic.length)) as {
-      readonly typeMeta?: TypeMeta;
-      readonly raw?: string;
+    const { typeMeta, raw } = this.#unknown().decode(body.subarray(magic.length)) as {
+      readonly typeMeta?: Partial<TypeMeta> | null;
+      readonly raw?: unknown;
     };
     const { apiVersion: given = '', kind = '' } = typeMeta ?? {};
     const apiVersion = aliases?.get(given) ?? given;
-    const type = messages.ofKind(apiVersion, kind);
+    const type = this.#messages.ofKind(apiVersion, kind);
     if (type === undefined)
       throw new Error(`no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)}`);
     return {
       kind,
       ...(apiVersion === '' ? {} : { apiVersion }),
-      ...readMessage(type, Buffer.from(raw ?? '', 'base64')),
+      ...readMessage(type, Buffer.isBuffer(raw) ? raw : Buffer.alloc(0)),
     };
   }
 
-  #unknown(messages: ProtobufMessages): Protobuf.Type {
-    const type = messages.named(unknownMessage);
+  #unknown(): Protobuf.Type {
+    const type = this.#messages.named(unknownMessage);
     if (type === undefined) throw new Error(`${unknownMessage} is missing`);
     return type;
   }
 
   /** Encodes an object with its envelope. @throws Error if the kind has no protobuf message; check `supports` first. */
-  encode(object: Json): Buffer {
-    const raw = this.encodeMessage(object);
-    const { apiVersion = '', kind = '' } = object as TypeMeta;
-    return Buffer.concat([envelopeHead(apiVersion, kind, raw.length), raw, unknownTail]);
+  encode(object: object): Buffer {
+    return this.transcode(Buffer.from(JSON.stringify(object)));
   }
 
-  /** Encodes an object without the envelope, as inside a list. */
-  encodeMessage(object: Json): Buffer {
-    const { messages, writer } = this.#load();
-    const { apiVersion = '', kind = '' } = object as TypeMeta;
-    const type = messages.ofKind(apiVersion, kind);
+  /** Like `encode`, for the object's JSON. */
+  transcode(json: Buffer, typeMeta = typeMetaOf(json)): Buffer {
+    const raw = this.transcodeMessage(json, typeMeta);
+    return Buffer.concat([envelopeHead(typeMeta, raw.length), raw, unknownTail]);
+  }
+
+  /** Transcodes an object without the envelope. The next call overwrites the result. */
+  transcodeMessage(json: Buffer, { apiVersion, kind }: TypeMeta): Buffer {
+    const type = this.#messages.ofKind(apiVersion, kind);
     if (type === undefined) throw new Error(`no message for ${kind} of ${apiVersion}`);
-    return writer.write(type, object);
+    return this.#writer.write(type, json);
   }
 
-  /** Encodes an object as one element of a list's `items` field. */
-  encodeItem(object: Json): Buffer {
-    const message = this.encodeMessage(object);
+  /** Transcodes an object to one element of a list's `items` field. */
+  transcodeItem(json: Buffer, typeMeta: TypeMeta): Buffer {
+    const message = this.transcodeMessage(json, typeMeta);
     // This version's PartialObjectMetadataList is the only list whose items are field 1.
-    const tag = object['apiVersion'] === 'meta.k8s.io/v1beta1' ? TAG_ONE : TAG_TWO;
+    const tag = typeMeta.apiVersion === 'meta.k8s.io/v1beta1' ? TAG_ONE : TAG_TWO;
     const prefix = lengthPrefix(tag, message.length);
     // Items are kept for a while, and a slice of Node's buffer pool would keep the garbage beside it.
     const item = Buffer.allocUnsafeSlow(prefix.length + message.length);
@@ -118,8 +110,8 @@ class ProtobufCodec {
     list: { readonly apiVersion: string; readonly kind: string; readonly metadata: object },
     itemBytes: number,
   ): { readonly head: Buffer; readonly tail: Buffer } {
-    const metadata = this.encodeMessage({ ...list });
-    const envelope = envelopeHead(list.apiVersion, list.kind, metadata.length + itemBytes);
+    const metadata = this.transcodeMessage(Buffer.from(JSON.stringify(list)), list);
+    const envelope = envelopeHead(list, metadata.length + itemBytes);
     return { head: Buffer.concat([envelope, metadata]), tail: unknownTail };
   }
 
@@ -150,7 +142,20 @@ class ProtobufCodec {
   }
 }
 
-function envelopeHead(apiVersion: string, kind: string, rawBytes: number): Buffer {
+/** Reads the kind and apiVersion of an object's JSON, where they normally come first. */
+export function typeMetaOf(bytes: Buffer): TypeMeta {
+  const found = { apiVersion: '', kind: '' };
+  const json = new JsonCursor(bytes);
+  if (json.enter(OPEN_OBJECT))
+    while ((found.apiVersion === '' || found.kind === '') && json.hasNext()) {
+      const key = json.value();
+      if (key === 'apiVersion' || key === 'kind') found[key] = String(json.value());
+      else json.skip();
+    }
+  return found;
+}
+
+function envelopeHead({ apiVersion, kind }: TypeMeta, rawBytes: number): Buffer {
   const [version, name] = [Buffer.from(apiVersion), Buffer.from(kind)];
   const typeMeta = Buffer.concat([
     lengthPrefix(TAG_ONE, version.length),

@@ -36,7 +36,7 @@ export function toStoredValue(json: Buffer): Buffer {
   if (json.length <= JSON_BYTES_MAX) return json;
   const object = parseObject(json);
   if (!protobufCodec.supports(object.apiVersion, object.kind)) return json;
-  const value = protobufCodec.encode(object);
+  const value = protobufCodec.transcode(json);
   return equalJson(decodeProtobuf(value), object) ? value : json;
 }
 

@@ -13,7 +13,7 @@ import type { HttpResponse } from '@naru/component/http2';
 import type { TableConvertor } from '../registry/strategy.ts';
 import { AbandonedWork, type Logger } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
-import { protobufCodec } from '../protobuf/protobuf-codec.ts';
+import { protobufCodec, typeMetaOf } from '../protobuf/protobuf-codec.ts';
 import { toStatusError } from '../storage/storage-errors.ts';
 import type { ApiRequest, ApiResponse } from './api-request.ts';
 import { metaApiVersionOf, newNotAcceptable, type MediaType } from './negotiation/negotiation.ts';
@@ -55,13 +55,15 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   // A Table of a built-in kind is the same in every version.
   const isStoredTable = mediaType.as === 'table' && (view === undefined || isBuiltIn(view.served));
   const bytes = view === undefined || isStoredTable ? answer.bytes : viewBytes(view, answer.bytes);
-  if (mediaType.as === 'object' && mediaType.encoding === 'json' && !pretty) {
+  const typeMeta = mediaType.encoding === 'protobuf' ? typeMetaOf(bytes) : undefined;
+  if (typeMeta !== undefined) mediaType = mediaTypeFor(mediaType, typeMeta.apiVersion, typeMeta.kind);
+  const { as, encoding } = mediaType;
+  if (as === 'object' && (encoding === 'protobuf' || (encoding === 'json' && !pretty))) {
     auditResponse(response, () => parseCached(bytes));
-    writeBody(response, code, bytes, mediaType);
+    writeBody(response, code, encoding === 'json' ? bytes : protobufCodec.transcode(bytes, typeMeta), mediaType);
     return;
   }
   const object = parseCached(bytes);
-  mediaType = mediaTypeFor(mediaType, object.apiVersion, object.kind);
   if (mediaType.as === 'table')
     return writeTable(request, { code, object, table: registry.registration.table }, mediaType);
   const value = mediaType.as === 'metadata' ? partialMetadata(object, metaApiVersionOf(mediaType)) : object;
@@ -85,7 +87,7 @@ function writeTable(
 
 function encode(value: unknown, { encoding }: MediaType, pretty: boolean): Buffer | string {
   if (encoding === 'yaml') return encodeYaml(value);
-  if (encoding === 'protobuf') return protobufCodec.encode(value as Record<string, unknown>);
+  if (encoding === 'protobuf') return protobufCodec.encode(value as object);
   return pretty ? `${JSON.stringify(value, null, 2)}\n` : `${JSON.stringify(value)}\n`;
 }
 

@@ -4,12 +4,9 @@
  */
 import { parseJson, withGoEscapes, type ObjectMeta, type Stored, type UnstructuredObject } from '@naru/api';
 import { CorruptObjectError } from './corrupt-object.ts';
+import { endOfValue, OPEN_OBJECT, QUOTE } from './json-scan.ts';
 
 const metadataStart = Buffer.from('"metadata":{');
-const openQuote = 0x22;
-const backslash = 0x5c;
-const openBrace = 0x7b;
-const closeBrace = 0x7d;
 
 /** Encodes an object for storage, without its resourceVersion and selfLink. */
 export function encodeObject(object: UnstructuredObject): Buffer {
@@ -24,7 +21,7 @@ export function encodeObject(object: UnstructuredObject): Buffer {
 function spliceOffset(stored: Buffer): number {
   const at = stored.indexOf(metadataStart);
   // Only kind and apiVersion may precede metadata: two short strings without nested objects.
-  if (at === -1 || at > 512 || stored.subarray(1, at).includes(openBrace)) return -1;
+  if (at === -1 || at > 512 || stored.subarray(1, at).includes(OPEN_OBJECT)) return -1;
   return at + metadataStart.length;
 }
 
@@ -54,7 +51,7 @@ function splice(
 ): Buffer {
   const offset = spliceOffset(stored);
   if (offset === -1) return spliceParsed(stored, revision, head, tail);
-  const insert = `"resourceVersion":"${revision}"${stored[offset] === openQuote ? ',' : ''}`;
+  const insert = `"resourceVersion":"${revision}"${stored[offset] === QUOTE ? ',' : ''}`;
   const size = head.length + stored.length + insert.length + tail.length;
   const bytes = allocate(size);
   let position = bytes.write(head, 0, 'latin1');
@@ -75,32 +72,7 @@ function spliceParsed(stored: Buffer, revision: number, head: string, tail: stri
 export function metadataOf(bytes: Buffer): Buffer {
   const offset = spliceOffset(bytes);
   if (offset === -1) return Buffer.from(JSON.stringify((parseJson(bytes.toString()) as UnstructuredObject).metadata));
-  return bytes.subarray(offset - 1, endOfObject(bytes, offset - 1));
-}
-
-/** The offset after the JSON object that opens at `start`. */
-export function endOfObject(bytes: Buffer, start: number): number {
-  let depth = 0;
-  let i = start;
-  do {
-    const byte = bytes[i++];
-    if (byte === openBrace) depth++;
-    else if (byte === closeBrace) depth--;
-    // The strings of metadata are too short for `endOfString` to pay off.
-    else if (byte === openQuote)
-      while (i < bytes.length && bytes[i++] !== openQuote) if (bytes[i - 1] === backslash) i++;
-  } while (depth > 0 && i < bytes.length);
-  return i;
-}
-
-/** The offset of the quote that closes the JSON string opening at `start`, or the length if it is unterminated. */
-export function endOfString(bytes: Buffer, start: number): number {
-  for (let at = bytes.indexOf(openQuote, start + 1); at !== -1; at = bytes.indexOf(openQuote, at + 1)) {
-    let backslashes = 0;
-    while (bytes[at - 1 - backslashes] === backslash) backslashes++;
-    if (backslashes % 2 === 0) return at;
-  }
-  return bytes.length;
+  return bytes.subarray(offset - 1, endOfValue(bytes, offset - 1));
 }
 
 /** Decodes stored bytes and sets the resourceVersion. For bytes that may be corrupt, use `readObject`. */

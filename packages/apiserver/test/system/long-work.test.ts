@@ -27,13 +27,13 @@ performance.now = () => nowMs;
 
 function countEncodings(test: Test, eachMs: number): EventEmitter & { count: number } {
   const counter = Object.assign(new EventEmitter(), { count: 0 });
-  const encode = protobufCodec.encodeMessage.bind(protobufCodec);
-  protobufCodec.encodeMessage = (object) => {
-    if (object['kind'] === 'ConfigMap') counter.emit('count', ++counter.count);
+  const encode = protobufCodec.transcodeMessage.bind(protobufCodec);
+  protobufCodec.transcodeMessage = (json, typeMeta) => {
+    if (typeMeta.kind === 'ConfigMap') counter.emit('count', ++counter.count);
     nowMs += eachMs;
-    return encode(object);
+    return encode(json, typeMeta);
   };
-  test.teardown(() => void (protobufCodec.encodeMessage = encode));
+  test.teardown(() => void (protobufCodec.transcodeMessage = encode));
   return counter;
 }
 

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { duplicateFields, patchTypes } from '@naru/api';
 import { DEPTH_MAX } from '@naru/component/configuration';
 import type { HttpResponse } from '@naru/component/http2';
-import { endOfString } from '../../storage/object-codec.ts';
+import { endOfString, isClosing, OPEN_LIST, OPEN_OBJECT, QUOTE } from '../../storage/json-scan.ts';
 import { convertYaml, type YamlConversion } from './yaml-conversion.ts';
 import type { YamlWorkerPool } from './yaml-worker-pool.ts';
 
@@ -12,29 +12,26 @@ export const INLINE_YAML_BYTES_MAX = 8 * 1024;
 
 const yamlTypes: ReadonlySet<string> = new Set(['application/yaml', 'application/x-yaml', 'text/yaml']);
 
-const [QUOTE, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"[]{}');
-
 /** Whether a JSON body exceeds the nesting limit. Bodies that do not start with `{` or `[` are not checked. */
 export function isTooDeep(body: Buffer): boolean {
   if (body.length <= DEPTH_MAX || (body[0] !== OPEN_OBJECT && body[0] !== OPEN_LIST)) return false;
   if (!hasManyBrackets(body)) return false;
   let depth = 0;
   for (let i = 0; i < body.length; i++) {
-    const byte = body[i];
+    const byte = body[i] ?? 0;
     if (byte === QUOTE) i = endOfString(body, i);
     else if (byte === OPEN_OBJECT || byte === OPEN_LIST) {
       if (++depth > DEPTH_MAX) return true;
-    } else if (byte === CLOSE_OBJECT || byte === CLOSE_LIST) depth--;
+    } else if (isClosing(byte)) depth--;
   }
   return false;
 }
 
 /** Few bodies have enough opening brackets to be too deep, and counting them is cheaper than skipping strings. */
 function hasManyBrackets(body: Buffer): boolean {
-  const text = body.toString('latin1');
   let count = 0;
-  for (const bracket of ['{', '['])
-    for (let at = text.indexOf(bracket); at !== -1 && count <= DEPTH_MAX; at = text.indexOf(bracket, at + 1)) count++;
+  for (const bracket of [OPEN_OBJECT, OPEN_LIST])
+    for (let at = body.indexOf(bracket); at !== -1 && count <= DEPTH_MAX; at = body.indexOf(bracket, at + 1)) count++;
   return count > DEPTH_MAX;
 }
 
