@@ -60,11 +60,12 @@ export function timeError(text: string, type: 'Time' | 'MicroTime'): string | un
   return day > lastDay ? `parsing time ${JSON.stringify(text)}: day out of range` : undefined;
 }
 
-const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/u;
+/** V8 matches `\w` with a table, which is five times faster on random text than ranges. */
+const base64OrUnderscores = /^[\w+/]*={0,2}$/u;
 
 /** encoding/base64's error for padded standard base64, with the offset of the first bad byte. Undefined if valid. */
 export function base64Error(text: string): string | undefined {
-  if (base64.test(text)) return undefined;
+  if (text.length % 4 === 0 && base64OrUnderscores.test(text) && !text.includes('_')) return undefined;
   return `illegal base64 data at input byte ${corruptByte(text)}`;
 }
 

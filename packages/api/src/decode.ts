@@ -178,11 +178,12 @@ function decodeBytes({ owner, field }: Place): Decode {
       context.failType(value, '[]uint8', owner, field);
       return value;
     }
-    const text = value.replaceAll(/[\r\n]/gu, '');
+    const text = value.replaceAll('\r', '').replaceAll('\n', '');
     const error = base64Error(text);
     if (error !== undefined) context.fail(error);
     // Go ignores the unused bits before the padding, and writes them as zeros.
-    return error === undefined && text.endsWith('=') ? text.slice(0, -4) + btoa(atob(text.slice(-4))) : text;
+    const end = error === undefined && text.endsWith('=') ? btoa(atob(text.slice(-4))) : '';
+    return text.endsWith(end) ? text : text.slice(0, -4) + end;
   };
 }
 

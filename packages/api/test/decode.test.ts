@@ -124,6 +124,9 @@ await t.test('quantities, times and other formatted values have their own decodi
     ['YQ=a', 2],
     ['YQ==YQ==', 4],
     ['=', 0],
+    ['YW_j', 2],
+    ['YW-j', 2],
+    ['Y===', 1],
   ] as const)
     t.equal(data(text), `illegal base64 data at input byte ${at}`, text);
   t.equal(data(1), 'json: cannot unmarshal number into Go struct field Secret.data of type []uint8');

@@ -270,6 +270,15 @@ await t.test('a single server serves discovery, reviews and special resources', 
     t.equal(compressed.text, plain.text);
   });
 
+  await t.test('a compressed list of large Secrets has the same content', async (t) => {
+    const path = '/api/v1/namespaces/default/secrets';
+    const data = { release: btoa('release '.repeat(20_000)) };
+    await api.request('POST', path, { body: { metadata: { name: 'release' }, data } });
+    const compressed = await api.request('GET', path, { headers: { 'accept-encoding': 'gzip' } });
+    t.equal(compressed.headers.get('content-encoding'), 'gzip');
+    t.match(compressed.body, { items: [{ data }] });
+  });
+
   await t.test('logs are empty for an unscheduled pod, and fail for an unreachable node', async (t) => {
     const pods = '/api/v1/namespaces/default/pods';
     const spec = { containers: [{ name: 'c', image: 'i' }] };

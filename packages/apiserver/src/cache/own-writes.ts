@@ -2,8 +2,8 @@ import type { Stored, UnstructuredObject } from '@naru/api';
 
 /** Writes whose events have not arrived yet. Further ones are parsed, so a stalled store watch cannot fill the memory. */
 export const OWN_WRITES_MAX = 1024;
-/** Larger objects are parsed. */
-const VALUE_BYTES_MAX = 64 * 1024;
+/** The same for the size of their values. */
+export const OWN_BYTES_MAX = 4 * 1024 * 1024;
 
 interface OwnWrite {
   readonly object: UnstructuredObject;
@@ -18,10 +18,11 @@ interface OwnWrite {
  */
 export class OwnWrites {
   readonly #writes = new Map<string, OwnWrite>();
+  #bytes = 0;
 
   /** Announces a put of `value`, which encodes `object`. */
   expectPut(key: string, object: UnstructuredObject, value: Buffer): void {
-    if (value.length <= VALUE_BYTES_MAX) this.#expect(key, object, value);
+    this.#expect(key, object, value);
   }
 
   /** Announces the deletion of an object, which has the resourceVersion that it was read at. */
@@ -30,17 +31,21 @@ export class OwnWrites {
   }
 
   #expect(key: string, object: UnstructuredObject, value: Buffer | undefined): void {
-    if (this.#writes.size < OWN_WRITES_MAX)
-      this.#writes.set(key, { object: { ...object, metadata: { ...object.metadata } }, value });
+    this.#take(key);
+    const bytes = this.#bytes + (value?.length ?? 0);
+    if (this.#writes.size >= OWN_WRITES_MAX || bytes > OWN_BYTES_MAX) return;
+    this.#writes.set(key, { object: { ...object, metadata: { ...object.metadata } }, value });
+    this.#bytes = bytes;
   }
 
   /** Withdraws the announcement of a write that failed. */
   cancel(key: string): void {
-    this.#writes.delete(key);
+    this.#take(key);
   }
 
   clear(): void {
     this.#writes.clear();
+    this.#bytes = 0;
   }
 
   /** The object that a put at `revision` stored, if this server announced the same bytes. */
@@ -62,7 +67,9 @@ export class OwnWrites {
 
   #take(key: string): OwnWrite | undefined {
     const write = this.#writes.get(key);
-    if (write !== undefined) this.#writes.delete(key);
+    if (write === undefined) return undefined;
+    this.#writes.delete(key);
+    this.#bytes -= write.value?.length ?? 0;
     return write;
   }
 }

@@ -6,7 +6,7 @@ import { settle } from '@naru/testkit';
 import { CacheWatcher } from '../../src/cache/cache-watcher.ts';
 import { WatchCache, type StartedWatch, type WatchCacheOptions } from '../../src/cache/watch-cache.ts';
 import type { CachedObject } from '../../src/cache/cached-object.ts';
-import { OWN_WRITES_MAX } from '../../src/cache/own-writes.ts';
+import { OWN_BYTES_MAX, OWN_WRITES_MAX } from '../../src/cache/own-writes.ts';
 import type { WatchScope } from '../../src/cache/watcher-index.ts';
 import { serverWork } from '../../src/long-work/server-work.ts';
 import { encodeObject } from '../../src/storage/object-codec.ts';
@@ -440,9 +440,20 @@ await t.test('an object that this server wrote is not parsed again, if the event
   cache.delete(key, 6);
   t.equal(wasReused(), true);
 
+  for (const [revision, isPending] of [
+    [7, true],
+    [8, false],
+  ] as const) {
+    cache.ownWrites.expectPut(`${prefix}b/large`, own, Buffer.alloc(OWN_BYTES_MAX));
+    if (!isPending) cache.ownWrites.cancel(`${prefix}b/large`);
+    cache.ownWrites.expectPut(key, own, encodeObject(own));
+    cache.put(key, encodeObject(own), revision);
+    t.equal(wasReused(), !isPending, 'the size of pending writes is bounded');
+  }
+
   for (let i = 0; i < OWN_WRITES_MAX; i++) cache.ownWrites.expectDelete(`${prefix}b/${i}`, own);
   cache.ownWrites.expectPut(key, own, encodeObject(own));
-  cache.put(key, encodeObject(own), 7);
+  cache.put(key, encodeObject(own), 9);
   t.equal(wasReused(), false, 'expected writes are bounded');
   t.strictSame(seen.at(-1)?.['spec'], own.spec);
 });

@@ -35,8 +35,8 @@ export function mutatingWebhooks(options: WebhookCallOptions, manifests?: Static
         async reinvoke() {
           for (const webhook of webhooks) {
             const before = seen.get(webhook);
-            const isReinvocable = before !== undefined && webhook.webhook.reinvocationPolicy === 'IfNeeded';
-            if (isReinvocable && before !== snapshotOf(attributes)) await invoke(webhook, attributes, store, seen);
+            if (before !== undefined && before !== snapshotOf(attributes))
+              await invoke(webhook, attributes, store, seen);
           }
         },
       };
@@ -55,7 +55,7 @@ export function mutatingWebhooks(options: WebhookCallOptions, manifests?: Static
     const response = await callWebhook(webhook, versioned, { ...options, store });
     const changed = patchObject(webhook.webhook.name, versioned, response);
     if (changed) await applyVersionedMutation(attributes, versioned);
-    seen.set(webhook, snapshotOf(attributes));
+    if (webhook.webhook.reinvocationPolicy === 'IfNeeded') seen.set(webhook, snapshotOf(attributes));
     return changed;
   }
 }

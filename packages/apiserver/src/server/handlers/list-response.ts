@@ -1,6 +1,6 @@
 /** Streams list responses from cached bytes, with backpressure. A whole list is never parsed or encoded in one piece. */
-import { constants, createGzip } from 'node:zlib';
-import { apiVersionOf, isBuiltIn, parseJson, type Resource } from '@naru/api';
+import { constants, createGzip, type ZlibOptions } from 'node:zlib';
+import { apiVersionOf, isBuiltIn, parseJson, secrets, type Resource } from '@naru/api';
 import { encodeYaml } from '@naru/component/configuration';
 import type { BodyWriter, HttpResponse } from '@naru/component/http2';
 import type { Steps } from '@naru/component';
@@ -23,6 +23,10 @@ import {
 
 /** Smaller responses are not compressed, as upstream. */
 const GZIP_BYTES_MIN = 128 * 1024;
+/** zlib finds repeated text only this far back. */
+const GZIP_WINDOW_BYTES = 32 * 1024;
+/** Each piece of output is a job for the thread pool. */
+const GZIP_CHUNK_BYTES = 64 * 1024;
 
 export interface ListBody {
   readonly head: Buffer;
@@ -163,19 +167,30 @@ export function parseListBody({ head, items, tail }: ListBody, bytesMax: number)
   return parseJson(Buffer.concat([...chunks, tail]).toString());
 }
 
-/** Writes a list body with backpressure. Large bodies are gzipped if the client accepts that. */
+/**
+ * Large Secrets are mostly compressed archives in base64, such as Helm's releases. A search for repeated text finds nothing in them,
+ * and takes longer than the Huffman coding that saves base64's overhead.
+ */
+export function gzipOptionsOf(resource: Resource, { objects }: ListResult): ZlibOptions {
+  const isRandom =
+    resource === secrets && objects.reduce((sum, { size }) => sum + size, 0) > objects.length * GZIP_WINDOW_BYTES;
+  const strategy = isRandom ? constants.Z_HUFFMAN_ONLY : constants.Z_DEFAULT_STRATEGY;
+  return { level: constants.Z_BEST_SPEED, strategy, chunkSize: GZIP_CHUNK_BYTES };
+}
+
+/** Writes a list body with backpressure. A large body is compressed if `gzip` is set. */
 export function* listSteps(
   response: HttpResponse,
   body: ListBody,
-  options: { readonly gzip: boolean; readonly contentType: string },
+  options: { readonly gzip?: ZlibOptions | undefined; readonly contentType: string },
 ): Steps<void> {
   response.statusCode = 200;
   response.setHeader('content-type', options.contentType);
   let output: BodyWriter = response;
-  if (options.gzip && (body.length ?? GZIP_BYTES_MIN) >= GZIP_BYTES_MIN) {
+  if (options.gzip !== undefined && (body.length ?? GZIP_BYTES_MIN) >= GZIP_BYTES_MIN) {
     response.setHeader('content-encoding', 'gzip');
     response.setHeader('vary', 'accept-encoding');
-    const compressor = createGzip({ level: constants.Z_BEST_SPEED });
+    const compressor = createGzip(options.gzip);
     compressor.pipe(response);
     response.once('close', () => compressor.destroy());
     output = compressor;

@@ -16,7 +16,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { checkObject, type BodyKind, type DecodeOptions } from '../../registry/object-decoder.ts';
-import { duplicatesOf, parseJsonBody } from '../negotiation/object-body.ts';
+import { parseJsonBody, type ObjectBody } from '../negotiation/object-body.ts';
 import type { RequestBody } from '../negotiation/request-body.ts';
 import { conversionChangesSpec, convertRemovedVersion } from './removed-versions.ts';
 import { newMissingName } from './request-checks.ts';
@@ -39,8 +39,9 @@ export class PatchBody {
     this.#body = body;
     this.#options = options;
     try {
-      this.value = parseJsonBody(body.bytes);
-      if (options.fieldValidation !== 'Ignore') this.#strictErrors = strictErrorsOf(this.value, body);
+      const parsed = parseJsonBody(body.bytes);
+      this.value = parsed.value;
+      if (options.fieldValidation !== 'Ignore') this.#strictErrors = strictErrorsOf(parsed, body);
     } catch (error) {
       throw newBadRequest(`error decoding patch: ${(error as Error).message}`);
     }
@@ -85,8 +86,11 @@ function convert(object: UnstructuredObject, from: Resource, to: BodyKind): Unst
 /** Matches the errors of `checkObject` for an undecodable object, and captures the cause. */
 const decodeFailure = /^(?:\S+ in version "[^"]*" cannot be handled as a \S+: |(?=couldn't get version\/kind))(.*)$/su;
 
-function strictErrorsOf(patch: unknown, { bytes, mediaType }: RequestBody): readonly string[] {
-  const duplicates = duplicatesOf(bytes, patch);
+function strictErrorsOf(
+  { value: patch, strictErrors }: ObjectBody<unknown>,
+  { mediaType }: RequestBody,
+): readonly string[] {
+  const duplicates = strictErrors();
   if (mediaType !== patchTypes.json) return duplicates;
   return [...unknownOperationFields(patch ?? []), ...duplicates].map((each) => `json patch ${each}`);
 }

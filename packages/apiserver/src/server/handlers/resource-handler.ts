@@ -38,6 +38,7 @@ import type { CacheReads, ListResult } from './cache-reads.ts';
 import { parseListOptions, parseResourceVersion } from './list-options.ts';
 import { isTableOnly, metaApiVersionOf, newNotAcceptable } from '../negotiation/negotiation.ts';
 import {
+  gzipOptionsOf,
   listSteps,
   metadataListBody,
   objectListBody,
@@ -213,7 +214,7 @@ export class ResourceHandler {
     const { registry, readView, resource } = served;
     const view = served.view ?? readView;
     const mediaType = mediaTypeFor(request.mediaType, apiVersionOf(resource), resource.kind);
-    const gzip = (raw.headers['accept-encoding'] ?? '').includes('gzip');
+    const gzip = (raw.headers['accept-encoding'] ?? '').includes('gzip') ? gzipOptionsOf(resource, result) : undefined;
     const bodyOf = (list: ListResult): ListBody => {
       if (mediaType.as === 'table')
         return tableListBody(registry.registration.table, list, {
@@ -231,7 +232,7 @@ export class ResourceHandler {
         const body = yield* protobufListBody({ ...mediaType, resource, view }, result, protobufItems);
         yield* listSteps(response, body, { gzip, contentType: protobufType });
       } else if (mediaType.encoding === 'yaml')
-        yield* listSteps(response, yamlListBody(result, bodyOf), { gzip: false, contentType: 'application/yaml' });
+        yield* listSteps(response, yamlListBody(result, bodyOf), { contentType: 'application/yaml' });
       else yield* listSteps(response, bodyOf(result), { gzip, contentType: 'application/json' });
     }
     await work.run(steps());

@@ -28,8 +28,8 @@ export function unsupportedMediaType(
 }
 
 /** A parsed request body, before schema validation. */
-export interface ObjectBody {
-  readonly value: Record<string, unknown>;
+export interface ObjectBody<T = Record<string, unknown>> {
+  readonly value: T;
   /** Returns the duplicate key errors for field validation, in upstream's wording. Call it before modifying `value`. */
   strictErrors(): readonly string[];
 }
@@ -49,10 +49,7 @@ export function decodeObjectBody(body: RequestBody, kind: BodyKind, options: Dec
 export function parseBody({ bytes: body, mediaType: type, yaml }: RequestBody, kind: string): ObjectBody {
   const { value, strictErrors } = wrapDecodeErrors(kind, body, () => {
     if (yaml !== undefined) return parseConverted(yaml);
-    if (jsonTypes.has(type)) {
-      const parsed = parseJsonObject(body);
-      return { value: parsed, strictErrors: () => duplicatesOf(body, parsed) };
-    }
+    if (jsonTypes.has(type)) return parseJsonObject(body);
     if (type === protobufType) return { value: protobufCodec.decode(body), strictErrors: noErrors };
     throw unsupportedMediaType();
   });
@@ -81,11 +78,15 @@ function wrapDecodeErrors<T>(kind: string, body: Buffer, parse: () => T): T {
 }
 
 /** Parses JSON bytes. @throws Error with the wording of Go's decoder. */
-export function parseJsonBody(body: Buffer): unknown {
+export function parseJsonBody(body: Buffer): ObjectBody<unknown> {
   if (hasByteOrderMark(body))
     throw new Error("invalid character '\\ufeff' looking for beginning of value: JSON has no byte-order mark");
   try {
-    return parseJson(body.toString());
+    const text = body.toString();
+    const value = parseJson(text);
+    const strictErrors = (): readonly string[] =>
+      duplicateFields(text, value).map((path) => `duplicate field ${JSON.stringify(path)}`);
+    return { value, strictErrors };
   } catch (error) {
     throw new Error(goJsonError(error), { cause: error });
   }
@@ -98,17 +99,12 @@ function hasByteOrderMark([first, second]: Buffer): boolean {
   );
 }
 
-function parseJsonObject(body: Buffer): unknown {
+function parseJsonObject(body: Buffer): ObjectBody<unknown> {
   try {
     return parseJsonBody(body);
   } catch (error) {
     throw new Error(`couldn't get version/kind; json parse error: ${(error as Error).message}`, { cause: error });
   }
-}
-
-/** The strict decoding errors for the duplicate keys of a JSON body. `parsed` is its unmodified value. */
-export function duplicatesOf(body: Buffer, parsed: unknown): readonly string[] {
-  return duplicateFields(body.toString(), parsed).map((path) => `duplicate field ${JSON.stringify(path)}`);
 }
 
 /** Translates a JSON.parse error to the wording of Go's decoder, where an equivalent exists. */
@@ -120,7 +116,7 @@ function goJsonError(error: unknown): string {
   );
 }
 
-function parseConverted(yaml: YamlConversion): { readonly value: unknown; strictErrors(): readonly string[] } {
+function parseConverted(yaml: YamlConversion): ObjectBody<unknown> {
   if ('error' in yaml) throw new Error(`error converting YAML to JSON: ${yaml.error}`);
   const { json, duplicates } = yaml;
   const strict = duplicates.length === 0 ? [] : [[YAML_ERRORS, ...duplicates].join('\n  ')];
