@@ -173,7 +173,8 @@ export function parseListBody({ head, items, tail }: ListBody, bytesMax: number)
  */
 export function gzipOptionsOf(resource: Resource, { objects }: ListResult): ZlibOptions {
   const isRandom =
-    resource === secrets && objects.reduce((sum, { size }) => sum + size, 0) > objects.length * GZIP_WINDOW_BYTES;
+    resource.model === secrets.model &&
+    objects.reduce((sum, { size }) => sum + size, 0) > objects.length * GZIP_WINDOW_BYTES;
   const strategy = isRandom ? constants.Z_HUFFMAN_ONLY : constants.Z_DEFAULT_STRATEGY;
   return { level: constants.Z_BEST_SPEED, strategy, chunkSize: GZIP_CHUNK_BYTES };
 }
