@@ -5,6 +5,7 @@ import { commandOf } from './bench.ts';
 import { clusterBench } from './cluster/bench.ts';
 import { benchContainers } from './containers/bench.ts';
 import { controlPlaneBench } from './control-plane/bench.ts';
+import { costsBench } from './costs.ts';
 import { dnsBench } from './dns/bench.ts';
 import { benchIngress } from './ingress/bench.ts';
 import { kvBench } from './kv/bench.ts';
@@ -23,6 +24,7 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   cluster: commandOf(clusterBench),
   containers: benchContainers,
   'control-plane': commandOf(controlPlaneBench),
+  costs: commandOf(costsBench),
   dns: commandOf(dnsBench),
   ingress: benchIngress,
   kv: commandOf(kvBench),

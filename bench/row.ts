@@ -29,19 +29,36 @@ export function notMeasured(work: string, reason: string): Row {
   return { work: `${work}: not measured, ${reason}`, unit: '', ours: Number.NaN };
 }
 
-function reaches({ ours, theirs = Number.NaN }: Row, target: Target): boolean {
-  switch (target.kind) {
-    case 'at least':
-      return ours >= target.ratio * theirs;
-    case 'at most':
-      return ours <= target.ratio * theirs;
-    case 'below':
-      return ours <= target.bound;
-    case 'above':
-      return ours >= target.bound;
-    default:
-      return target satisfies never;
+export const isDetail = ({ work }: Row): boolean => work.startsWith(' ');
+
+/** The figure that just reaches a target. */
+function limitOf({ theirs = Number.NaN }: Row, target: Target): number {
+  return 'bound' in target ? target.bound : target.ratio * theirs;
+}
+
+const isMinimum = ({ kind }: Target): boolean => kind === 'at least' || kind === 'above';
+
+function reaches(row: Row, target: Target): boolean {
+  return isMinimum(target) ? row.ours >= limitOf(row, target) : row.ours <= limitOf(row, target);
+}
+
+/** By what factor a row misses its target. Below 1 it meets it; a row that could not be measured is the worst. */
+function shortfallOf(row: Row): number {
+  if (Number.isNaN(row.ours)) return Number.MAX_VALUE;
+  if (row.must === undefined) return 0;
+  const factor = row.ours / limitOf(row, row.must);
+  return (isMinimum(row.must) ? 1 / factor : factor) || 0;
+}
+
+/** Sorts rows by how far they are from their targets. Details stay below their row, and count for it. */
+export function worstFirst(rows: readonly Row[]): readonly Row[] {
+  const groups: Row[][] = [];
+  for (const row of rows) {
+    if (!isDetail(row) || groups.length === 0) groups.push([]);
+    groups.at(-1)?.push(row);
   }
+  const worstOf = (group: readonly Row[]): number => Math.max(...group.map(shortfallOf));
+  return groups.toSorted((a, b) => worstOf(b) - worstOf(a)).flat();
 }
 
 function describe(target: Target, unit: string): string {
@@ -50,7 +67,7 @@ function describe(target: Target, unit: string): string {
 }
 
 function figure(value: number): string {
-  if (Number.isNaN(value)) return '';
+  if (!Number.isFinite(value)) return '';
   return value >= 100 ? value.toFixed(0) : value.toFixed(value >= 10 ? 1 : 2);
 }
 
@@ -106,9 +123,11 @@ export interface RowSink {
 /** Prints each row at once, so that an interrupted run loses nothing, and all of them as a table when it is disposed. */
 export class ResultTable implements RowSink, Disposable {
   readonly #sides: Sides;
+  readonly #order: (rows: readonly Row[]) => readonly Row[];
   readonly #rows: Row[] = [];
 
-  constructor(sides: Sides) {
+  constructor(sides: Sides, order = (rows: readonly Row[]) => rows) {
+    this.#order = order;
     this.#sides = sides;
   }
 
@@ -122,13 +141,13 @@ export class ResultTable implements RowSink, Disposable {
         ['ratio', ours / theirs, ''],
       ] as const;
       const known = figures.flatMap(([name, value, suffix]) =>
-        Number.isNaN(value) ? [] : `${name} ${figure(value)} ${suffix}`.trimEnd(),
+        Number.isFinite(value) ? `${name} ${figure(value)} ${suffix}`.trimEnd() : [],
       );
       print(`  ${work}${known.length === 0 ? '' : `: ${known.join(', ')}`}`);
     }
   }
 
   [Symbol.dispose](): void {
-    if (this.#rows.length > 0) printTable(this.#rows, this.#sides);
+    if (this.#rows.length > 0) printTable(this.#order(this.#rows), this.#sides);
   }
 }

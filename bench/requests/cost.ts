@@ -56,7 +56,7 @@ export class Costs {
     const figures = await compareSides(this.rounds, round);
     const row = (work: string, name: string): Row => ({ work, unit: 'ms', ...(figures[name] ?? none) });
     this.#rows.push(
-      { ...row(`${title}, CPU`, 'cpu'), must: { kind: 'at most', ratio: 0.5 } },
+      { ...row(`${title}: CPU`, 'cpu'), must: { kind: 'at most', ratio: 0.5 } },
       { ...row('  wait', 'wait'), must: { kind: 'at most', ratio: 1 } },
       row("  the store's CPU", 'storeCpu'),
     );
