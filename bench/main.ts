@@ -3,6 +3,7 @@
 import { apiserverBench } from './apiserver/bench.ts';
 import { commandOf } from './bench.ts';
 import { clusterBench } from './cluster/bench.ts';
+import { commandsBench } from './commands/bench.ts';
 import { benchContainers } from './containers/bench.ts';
 import { controlPlaneBench } from './control-plane/bench.ts';
 import { costsBench } from './costs.ts';
@@ -16,12 +17,14 @@ import { requestsBench } from './requests/bench.ts';
 import { benchScale } from './scale/bench.ts';
 import { schedulerBench } from './scheduler/bench.ts';
 import { scrapeBench } from './scrape/bench.ts';
+import { streamsBench } from './streams/bench.ts';
 import { summaryBench } from './summary.ts';
 import { testingBench } from './testing/bench.ts';
 
 const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void>>> = {
   apiserver: commandOf(apiserverBench),
   cluster: commandOf(clusterBench),
+  commands: commandOf(commandsBench),
   containers: benchContainers,
   'control-plane': commandOf(controlPlaneBench),
   costs: commandOf(costsBench),
@@ -34,6 +37,7 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   scale: benchScale,
   scheduler: commandOf(schedulerBench),
   scrape: commandOf(scrapeBench),
+  streams: commandOf(streamsBench),
   summary: commandOf(summaryBench),
   testing: commandOf(testingBench),
 };
