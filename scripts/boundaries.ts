@@ -195,6 +195,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/kv-raft/snapshot-files',
   '@naru/naru/port-base',
   '@naru/node/host-paths',
+  '@naru/node/machine-memory',
   '@naru/node/run-program',
   '@naru/testing-core/calls',
   '@naru/testing-core/worker',

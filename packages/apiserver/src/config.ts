@@ -30,6 +30,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly compactionIntervalMs: number;
   /** Limits the total size of the stored objects. Default: no budget. */
   readonly memoryBudgetBytes?: number | undefined;
+  /** Limits the memory that all slow clients together hold. Default: a share of the machine's. */
+  readonly backlogBytesMax?: number | undefined;
   /** Default: all objects stay in memory. */
   readonly largeObjects?: LargeObjectOptions | undefined;
   readonly eventTtlMs: number;

@@ -77,6 +77,7 @@ import { ResourceHandler } from './server/handlers/resource-handler.ts';
 import type { ServedResources } from './server/handlers/served-resource.ts';
 import { SubresourceHandler } from './server/handlers/subresource-handler.ts';
 import { viewOf } from './server/negotiation/version-view.ts';
+import { SlowClients } from './server/handlers/slow-clients.ts';
 import { startupChecks } from './server/startup-checks.ts';
 
 interface ServerOptions extends Omit<Environment, 'signal'> {
@@ -250,9 +251,11 @@ export class KubeApiserver implements Component {
       ...config.kubelet,
     });
     const reads = new CacheReads(this.#stack.feed, store);
+    const slowClients = new SlowClients({ clock: realTime(clock), logger, bytesMax: config.backlogBytesMax });
     this.#handler = new ResourceHandler({
       resources,
       reads,
+      slowClients,
       protobufItems: this.#protobufItems,
       metrics: this.#metrics,
       admission: this.#stack.admission,
@@ -273,6 +276,7 @@ export class KubeApiserver implements Component {
       handle: (request, response) => this.#http.routing(request, response),
     });
     this.#http = this.#createHttp(identity, authorizer);
+    slowClients.trackServer(this.#http);
     this.#listeners = new Listeners(this.#http.server);
     this.#metricsServer =
       config.metricsAddress &&

@@ -120,6 +120,13 @@ await t.test('pings are answered, messages are ignored, and closing ends the wat
   t.equal(await openWatches(), 0);
 });
 
+await t.test('a large message is not collected, but ends the watch', async (t) => {
+  using client = await open(watch);
+  client.socket.send(Buffer.alloc(100_000), { fin: false });
+  await settle();
+  t.equal(await openWatches(), 0);
+});
+
 await t.test('a client that sends pings without reading gets no pong for most of them', async (t) => {
   using client = await open(watch);
   let pongs = 0;

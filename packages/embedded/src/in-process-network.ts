@@ -73,6 +73,7 @@ const WINDOW_BYTES = 256 * 1024;
 /** One end of a connection, with the members of `net.Socket` that HTTP clients and servers use. It has no timeouts. */
 class InProcessSocket extends Duplex {
   readonly remoteAddress = '127.0.0.1';
+  bytesRead = 0;
   readonly #send: Send;
   #peer: InProcessSocket = this;
   /** Bytes that were written but not delivered. */
@@ -103,6 +104,7 @@ class InProcessSocket extends Duplex {
     this.#inFlightBytes += data.length;
     this.#send(() => {
       this.#inFlightBytes -= data.length;
+      peer.bytesRead += data.length;
       if (!peer.destroyed && data.length > 0) peer.push(data);
       if (!this.#isWindowFull) this.#release();
     });
@@ -123,6 +125,11 @@ class InProcessSocket extends Duplex {
       peer.#release();
     });
     done(error);
+  }
+
+  /** As in `net.Socket`, it includes buffered data. */
+  get bytesWritten(): number {
+    return this.#peer.bytesRead + this.writableLength;
   }
 
   get #isWindowFull(): boolean {

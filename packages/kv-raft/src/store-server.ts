@@ -2,7 +2,9 @@ import assert from 'node:assert';
 import type { Duplex } from 'node:stream';
 import {
   acceptStream,
+  BacklogLimit,
   DynamicTls,
+  realTime,
   systemClock,
   type Clock,
   type Component,
@@ -62,6 +64,8 @@ export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly collectGarbage?: () => void;
   /** Called synchronously with the writes of each transaction. */
   readonly onChanged?: ((changes: readonly Version[]) => void) | undefined;
+  /** Limits the memory that all stalled watch streams together hold. Default: a share of the machine's. */
+  readonly backlogBytesMax?: number;
   /** Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -123,6 +127,7 @@ function monitoringOptions(
 /** A running member: the replicated store, served over gRPC and the JSON gateway. */
 export class Server implements Component {
   readonly #options: ServerOptions & ServicesOptions;
+  readonly #backlogLimit: BacklogLimit;
   readonly #consensus: Consensus<CommandResult>;
   readonly #services: Services;
   readonly #rpcs: RpcMetrics;
@@ -136,10 +141,12 @@ export class Server implements Component {
     services: Services,
   ) {
     this.#options = options;
+    const { clock, logger, backlogBytesMax } = options;
+    this.#backlogLimit = new BacklogLimit({ clock: realTime(clock), logger, bytesMax: backlogBytesMax });
     this.#consensus = consensus;
     this.#services = services;
     const { registry } = services.metrics;
-    this.#rpcs = new RpcMetrics(registry, options.extensiveMetrics === true ? options.clock : undefined);
+    this.#rpcs = new RpcMetrics(registry, options.extensiveMetrics === true ? clock : undefined);
     if (options.peerStats !== undefined) registerPeerMetrics(registry, options.peerStats);
   }
 
@@ -240,6 +247,7 @@ export class Server implements Component {
     const grpc = new LazyGrpcServer({
       ...services,
       leaderMonitor: streams.leaderMonitor,
+      backlogLimit: streams.backlogLimit,
       requestBytesMax,
       rpcs: this.#rpcs,
       credentialsOf: options.credentialsOf,
@@ -271,7 +279,7 @@ export class Server implements Component {
       maintenance,
       rpcs: this.#rpcs,
       credentialsOf: credentials.of,
-      streams: { lease, watch, guard, leaderMonitor },
+      streams: { lease, watch, guard, leaderMonitor, backlogLimit: this.#backlogLimit },
     };
   }
 }

@@ -4,7 +4,7 @@ import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { memoryFlags } from '../src/backends/compose/component-service.ts';
-import { diskBackedDir, memoryLimitBytes, OomKills } from '../src/base/machine-memory.ts';
+import { diskBackedDir, memoryLimitBytes, OomKills } from '@naru/node/machine-memory';
 import { nodeFlagsOf } from '../src/process/component-command.ts';
 import { ManagedProcess } from '../src/process/managed-process.ts';
 import { describeCompose } from '../src/spec/compose-cluster.ts';

@@ -1,6 +1,6 @@
 import { newExpired, type StatusError } from '@naru/api';
 import type { BodyWriter } from '@naru/component/http2';
-import type { Steps } from '@naru/component';
+import { Backlog, type BacklogLimit, type Steps } from '@naru/component';
 import { drained, writeSteps } from '../long-work/write-steps.ts';
 import {
   encodeFrame,
@@ -29,6 +29,8 @@ export interface CacheWatcherOptions {
   readonly encoder?: FrameEncoder | undefined;
   /** Encodes a bookmark; undefined when the client did not ask for any. */
   readonly bookmark?: ((revision: number, initialEventsEnd: boolean, encoder?: FrameEncoder) => Buffer) | undefined;
+  /** Bounds the queues of all watchers together. */
+  readonly backlogLimit?: BacklogLimit | undefined;
   readonly queueEventsMax?: number;
   readonly queueBytesMax?: number;
   /** Called for each ADDED, MODIFIED or DELETED event that is sent or queued. */
@@ -38,8 +40,8 @@ export interface CacheWatcherOptions {
 }
 
 /**
- * One client's watch. Events are delivered synchronously and queued as shared buffers. If the queue exceeds its limit, the watch
- * ends with a 410 event, so that a slow client cannot affect the others.
+ * One client's watch. Events are delivered synchronously and queued as shared buffers. If the queue exceeds its limit, or is
+ * the furthest behind when all queues exceed theirs, the watch ends with a 410 event, so that a slow client cannot affect the others.
  */
 export class CacheWatcher {
   readonly #options: CacheWatcherOptions;
@@ -49,6 +51,8 @@ export class CacheWatcher {
   #startRevision = 0;
   #queue: Buffer[] = [];
   #queueBytes = 0;
+  /** The frames at the front of the queue that a flush has left behind. */
+  readonly #backlog: Backlog;
   /** True while the initial objects or the missed events are being written. New events are queued until then. */
   #starting = true;
   #ended = false;
@@ -57,7 +61,11 @@ export class CacheWatcher {
     this.#options = options;
     this.#output = options.output;
     this.#encoder = options.encoder;
-    this.#output.on('drain', () => this.flush());
+    this.#backlog = new Backlog(options.backlogLimit, () => this.#overflow());
+    this.#output.on('drain', () => {
+      this.#backlog.touch();
+      this.flush();
+    });
     this.#output.once('close', () => this.#finish());
     this.#output.once('error', () => this.#finish());
   }
@@ -149,10 +157,18 @@ export class CacheWatcher {
     this.#queue.push(frame);
     this.#queueBytes += frame.length;
     const { queueEventsMax = WATCH_QUEUE_EVENTS_MAX, queueBytesMax = WATCH_QUEUE_BYTES_MAX } = this.#options;
-    if (this.#queue.length <= queueEventsMax && this.#queueBytes <= queueBytesMax) return;
+    if (this.#queue.length > queueEventsMax || this.#queueBytes > queueBytesMax) this.#overflow();
+  }
+
+  #overflow(): void {
+    this.#clear();
+    this.fail(newExpired('too old resource version: the client reads too slowly'));
+  }
+
+  #clear(): void {
     this.#queue = [];
     this.#queueBytes = 0;
-    this.fail(newExpired('too old resource version: the client reads too slowly'));
+    this.#backlog.clear();
   }
 
   /** Ends the watch with an ERROR event. */
@@ -162,12 +178,19 @@ export class CacheWatcher {
 
   /** Writes queued frames until the response applies backpressure. Watchers that are flushed together share a `joiner`. */
   flush(joiner = new FrameJoiner()): void {
+    this.#write(joiner);
+    while (this.#backlog.length < this.#queue.length) {
+      const frame = this.#queue[this.#backlog.length] as Buffer;
+      this.#backlog.push(frame, frame.length);
+    }
+  }
+
+  #write(joiner: FrameJoiner): void {
     if (this.#starting || this.#ended || this.#queue.length === 0 || this.#output.writableNeedDrain) return;
     const queue = this.#queue;
     if (queue.length === 1) {
       const [frame] = queue;
-      this.#queue = [];
-      this.#queueBytes = 0;
+      this.#clear();
       if (frame !== undefined) this.#output.write(frame);
       return;
     }
@@ -180,12 +203,13 @@ export class CacheWatcher {
       this.#output.write(joiner.join(queue.slice(from, taken), size));
     }
     this.#queue = taken === queue.length ? [] : queue.slice(taken);
+    this.#backlog.shift(taken);
   }
 
   /** Ends the watch with an optional last frame. Frames that still wait for the client or for the watch's start are dropped. */
   end(last?: Buffer): void {
     if (this.#ended) return;
-    this.flush();
+    this.#write(new FrameJoiner());
     if (last !== undefined) this.#output.write(last);
     this.#output.end();
     this.#finish();
@@ -194,8 +218,7 @@ export class CacheWatcher {
   #finish(): void {
     if (this.#ended) return;
     this.#ended = true;
-    this.#queue = [];
-    this.#queueBytes = 0;
+    this.#clear();
     this.#options.onEnd?.();
   }
 }

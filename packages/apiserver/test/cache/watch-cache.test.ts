@@ -2,7 +2,10 @@ import { PassThrough } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from '@naru/testkit/tap';
 import { isGone, type UnstructuredObject } from '@naru/api';
-import { settle } from '@naru/testkit';
+import { BacklogLimit, silentLogger } from '@naru/component';
+import { settle, VirtualClock } from '@naru/testkit';
+import type { CacheEvent } from '../../src/cache/cache-event.ts';
+import { ConvertingWatcher } from '../../src/cache/converting-watcher.ts';
 import { CacheWatcher } from '../../src/cache/cache-watcher.ts';
 import { WatchCache, type StartedWatch, type WatchCacheOptions } from '../../src/cache/watch-cache.ts';
 import type { CachedObject } from '../../src/cache/cached-object.ts';
@@ -381,6 +384,27 @@ for (const [unit, limit] of Object.entries({ events: { queueEventsMax: 10 }, byt
       t.equal(last.object.code, 410);
     },
   );
+
+await t.test('events that wait for conversion count against the limit on all backlogs', async (t) => {
+  const cache = newCache();
+  cache.replace([], 1);
+  const backlogLimit = new BacklogLimit({ clock: new VirtualClock(), logger: silentLogger(), bytesMax: 10_000 });
+  const watchers = [async (event: CacheEvent) => event, async () => await new Promise<never>(() => {})].map(
+    (convert) => new ConvertingWatcher({ output: new PassThrough().resume(), backlogLimit, convert }),
+  );
+  for (const watcher of watchers) {
+    cache.watch(watcher, { namespace: '' }, 1);
+    watcher.goLive();
+  }
+  for (let revision = 2; revision < 20; revision++) {
+    cache.put(`${prefix}a/x`, pod('a', 'x', { node: 'n'.repeat(1000) }), revision);
+    await turn();
+  }
+  t.strictSame(
+    watchers.map(({ ended }) => ended),
+    [false, true],
+  );
+});
 
 await t.test('bookmarks advance an idle watch, only if it requested them', async (t) => {
   const cache = newCache();

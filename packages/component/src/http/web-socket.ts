@@ -9,6 +9,8 @@ import { STREAM_DRAIN_MS } from './upgrades.ts';
 
 /** The size limit of a client's message. kubectl's are 32 KiB. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
+/** The same where messages are ignored. The library collects each one before it can be discarded. */
+const IGNORED_MESSAGE_BYTES_MAX = 16 * 1024;
 /** RFC 6455, 1.3. */
 const ACCEPT_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 
@@ -24,6 +26,13 @@ const regularRequest = {
 interface Request {
   readonly method?: string | undefined;
   readonly headers: IncomingHttpHeaders;
+}
+
+interface AcceptOptions {
+  /** The milliseconds that the client has after `close` to read the remaining messages and disconnect. */
+  readonly closeTimeout?: number;
+  /** Whether the server only sends. */
+  readonly ignoresMessages?: boolean;
 }
 
 /** As upstream, it ends the connection after its close frame, because some clients never answer that. */
@@ -56,21 +65,20 @@ export function handshakeProblem({ headers }: Request): string | undefined {
 /**
  * Answers a request that has no `handshakeProblem`. Errors terminate the WebSocket.
  * @param protocol the subprotocol to confirm, or ''. The result's own `protocol` is always empty.
- * @param closeTimeout the milliseconds that the client has after `close` to read the remaining messages and disconnect
  * @returns undefined if the client has disconnected
  */
 export function acceptWebSocket(
   { headers }: Request,
   socket: Duplex,
   protocol: string,
-  closeTimeout = STREAM_DRAIN_MS,
+  { closeTimeout = STREAM_DRAIN_MS, ignoresMessages = false }: AcceptOptions = {},
 ): WebSocket | undefined {
   const options = {
     WebSocket: ServerWebSocket,
     closeTimeout,
     noServer: true,
     clientTracking: false,
-    maxPayload: MESSAGE_BYTES_MAX,
+    maxPayload: ignoresMessages ? IGNORED_MESSAGE_BYTES_MAX : MESSAGE_BYTES_MAX,
     autoPong: false,
     skipUTF8Validation: true,
   };

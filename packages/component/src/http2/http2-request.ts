@@ -15,7 +15,7 @@ const noBytes = Buffer.alloc(0);
 export type HttpRequest = Readable &
   Pick<
     IncomingMessage,
-    'httpVersion' | 'httpVersionMajor' | 'method' | 'url' | 'headers' | 'headersDistinct' | 'socket'
+    'httpVersion' | 'httpVersionMajor' | 'method' | 'url' | 'headers' | 'headersDistinct' | 'socket' | 'complete'
   >;
 
 /**
@@ -36,7 +36,6 @@ export class Http2Request extends Readable implements HttpRequest {
   readonly #stream: Http2Stream;
   readonly #contentLength: number | undefined;
   #distinct: NodeJS.Dict<string[]> | undefined;
-  #receivedBytes = 0;
   #isReading = false;
   /** Data that has arrived before the handler asked for it. It is copied, because tiny frames would retain their socket buffers. */
   #unread: Buffer = noBytes;
@@ -73,8 +72,7 @@ export class Http2Request extends Readable implements HttpRequest {
   }
 
   onData(chunk: Buffer): void {
-    this.#receivedBytes += chunk.length;
-    if (this.#receivedBytes > (this.#contentLength ?? Infinity)) return this.#stream.reset('PROTOCOL_ERROR');
+    if (this.#stream.receivedBytes > (this.#contentLength ?? Infinity)) return this.#stream.reset('PROTOCOL_ERROR');
     if (this.#isReading) return this.#deliver(chunk);
     const bytes = this.#unreadBytes + chunk.length;
     if (bytes > this.#unread.length)
@@ -84,7 +82,7 @@ export class Http2Request extends Readable implements HttpRequest {
   }
 
   onEnded(): void {
-    if (this.#receivedBytes < (this.#contentLength ?? 0)) return this.#stream.reset('PROTOCOL_ERROR');
+    if (this.#stream.receivedBytes < (this.#contentLength ?? 0)) return this.#stream.reset('PROTOCOL_ERROR');
     this.complete = true;
     if (this.#unreadBytes === 0) this.push(null);
   }

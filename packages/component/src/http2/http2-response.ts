@@ -74,6 +74,10 @@ export class Http2Response extends Stream implements HttpResponse {
     this.#connection = connection;
   }
 
+  get stream(): Pick<Http2Stream, 'queuedBytes' | 'sentBytes' | 'receivedBytes'> {
+    return this.#stream;
+  }
+
   get destroyed(): boolean {
     return this.#stream.isClosed;
   }

@@ -44,6 +44,8 @@ export class Http2Stream {
   #sendWindow: number;
   readonly #queue: Uint8Array[] = [];
   #queuedBytes = 0;
+  #writtenBytes = 0;
+  #receivedBytes = 0;
   #isEnding = false;
   #trailers: Buffer | undefined;
   /** Received bytes that have not been consumed yet. */
@@ -94,6 +96,15 @@ export class Http2Stream {
     return this.#queuedBytes;
   }
 
+  /** Response bytes that flow control has let pass. */
+  get sentBytes(): number {
+    return this.#writtenBytes - this.#queuedBytes;
+  }
+
+  get receivedBytes(): number {
+    return this.#receivedBytes;
+  }
+
   /** Sends the response headers. With `endStream`, they are the whole response. */
   sendHeaders(block: Buffer, options: { readonly endStream: boolean }): void {
     if (this.#closed || this.#localEnded) return;
@@ -107,6 +118,7 @@ export class Http2Stream {
     let length = 0;
     for (const part of parts) length += part.length;
     if (length === 0) return;
+    this.#writtenBytes += length;
     if (
       this.#queuedBytes === 0 &&
       length <= FRAME_BYTES_MAX &&
@@ -199,6 +211,7 @@ export class Http2Stream {
 
   /** Delivers request data to the listener. @returns false if the client exceeded the receive window */
   receive(chunk: Buffer): boolean {
+    this.#receivedBytes += chunk.length;
     this.#unconsumed += chunk.length;
     if (this.#unconsumed + this.#uncredited > this.#receiveWindowBytes) return false;
     this.#listener?.data(chunk);

@@ -1,4 +1,4 @@
-import type { Cancel, Clock, Logger } from '@naru/component';
+import type { Cancel, Clock, Logger, Transfer } from '@naru/component';
 import { encodeHeaders, type Http2Stream, type StreamListener } from '@naru/component/http2';
 import { EtcdError, grpcCodes, isEtcdError, type GrpcCodeName } from '@naru/etcd';
 import type { Credentials } from '../server/auth-guard.ts';
@@ -88,6 +88,17 @@ export class GrpcCall implements StreamListener {
   /** Response bytes that are queued for the client. */
   get writableLength(): number {
     return this.#stream.queuedBytes;
+  }
+
+  /** The send queue, for the limit on slow clients. */
+  get transfer(): Transfer {
+    const stream = this.#stream;
+    return {
+      heldBytes: () => stream.queuedBytes,
+      position: () => stream.sentBytes,
+      // A status would wait behind the queue. etcd's client resumes a watch after this error.
+      drop: () => stream.reset('INTERNAL_ERROR'),
+    };
   }
 
   onDrained(fn: () => void): void {

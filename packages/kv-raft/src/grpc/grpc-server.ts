@@ -58,6 +58,7 @@ export class GrpcServer implements AsyncDisposable {
       socket.destroy();
       return;
     }
+    this.#options.backlogLimit.trackSocket(socket);
     let running = 0;
     const connection = new Http2Connection(socket, {
       ...limits,

@@ -1,3 +1,4 @@
+import type { BacklogLimit } from '@naru/component';
 import * as etcd from '@naru/etcd';
 import { EtcdError, type WatchEvent } from '@naru/etcd';
 import type { AuthGuard, Credentials } from '../server/auth-guard.ts';
@@ -15,6 +16,7 @@ import * as encode from './response-codec.ts';
 import { watchMessageHead } from './watch-message.ts';
 
 export interface GrpcServices {
+  readonly backlogLimit: BacklogLimit;
   readonly cluster: ClusterServer;
   readonly kv: KvServer;
   readonly lease: LeaseServer;
@@ -132,6 +134,7 @@ async function watch(call: GrpcCall, messages: Messages, services: GrpcServices)
   };
   const access = { guard: services.guard, credentials: call.credentials };
   const session = new WatchSession({ ...services.watch, output, encoding: watchEncoding(messages), access });
+  call.onClosed(services.backlogLimit.track(call.transfer));
   call.onDrained(() => session.drained());
   call.onClosed(() => session[Symbol.dispose]());
   for await (const bytes of call.messages()) await session.receive(messages.decode('WatchRequest', bytes));

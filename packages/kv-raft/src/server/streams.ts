@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { messageOf } from '@naru/component';
+import { messageOf, type BacklogLimit } from '@naru/component';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { EtcdError, decodeLeaseRequest, encodeLeaseKeepAliveResponse, grpcCodes, isEtcdError } from '@naru/etcd';
 import type { AuthGuard, CredentialsOf } from './auth-guard.ts';
@@ -15,6 +15,7 @@ export interface StreamHandlers {
   readonly lease: LeaseServer;
   readonly watch: Omit<WatchSessionOptions, 'output' | 'encoding' | 'access'>;
   readonly guard: AuthGuard;
+  readonly backlogLimit: BacklogLimit;
   readonly rpcs: RpcMetrics;
   readonly credentialsOf: CredentialsOf;
   readonly leaderMonitor: LeaderMonitor;
@@ -80,6 +81,7 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
           'close',
           handlers.leaderMonitor.add(() => fail(new EtcdError('noLeader'))),
         );
+      raw.once('close', handlers.backlogLimit.trackSocket(request.raw.socket));
       raw.on('drain', () => session.drained());
       raw.once('close', () => session[Symbol.dispose]());
       void receive(request, reply, input, (message) => session.receive(message), fail);

@@ -4,7 +4,7 @@ import { collectStartupGarbage, createLogger, type Logger } from '@naru/componen
 import { formatFlags } from '../base/command-line.ts';
 import { MustNotServeError } from '../base/errors.ts';
 import { commandFile } from '../base/installation.ts';
-import { diskBackedDir, memoryLimitBytes } from '../base/machine-memory.ts';
+import { diskBackedDir, memoryLimitBytes } from '@naru/node/machine-memory';
 import { followStopLimits, SECOND_CTRL_C } from '../base/stop-signals.ts';
 import { withCommands, type CommandContext } from '../base/terminal.ts';
 import type { PreparedHost } from '../host/node-host.ts';

@@ -2,7 +2,7 @@
 import { bundleOf, entryOf, isSourceRequested, makeBundles } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
 import { isSource, root } from '../base/installation.ts';
-import { memoryLimitBytes } from '../base/machine-memory.ts';
+import { memoryLimitBytes } from '@naru/node/machine-memory';
 import { compileCache } from '../base/user-cache.ts';
 import { namespaceFile } from '../spec/container-network.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';

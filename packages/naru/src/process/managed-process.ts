@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
-import type { OomKills } from '../base/machine-memory.ts';
+import type { OomKills } from '@naru/node/machine-memory';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { logSize, readLastError } from '../state/log-files.ts';
 import type { CompactProcess } from './compact-process.ts';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf, type Logger } from '@naru/component';
-import { OomKills } from '../base/machine-memory.ts';
+import { OomKills } from '@naru/node/machine-memory';
 import { COMPACT, CompactProcess } from '../process/compact-process.ts';
 import { processCommand, type ComponentCommand } from '../process/component-command.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from '../process/managed-process.ts';

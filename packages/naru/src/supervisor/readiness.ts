@@ -1,7 +1,7 @@
 /** Follows the start of a machine's processes and nodes, and finds out why they are not ready. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { systemClock, type Clock } from '@naru/component';
-import { memoryLimitBytes } from '../base/machine-memory.ts';
+import { memoryLimitBytes } from '@naru/node/machine-memory';
 import type { ManagedProcess } from '../process/managed-process.ts';
 import { settingName } from '../spec/extra-config.ts';
 import { registeredNodes, type ProcessSpec } from '../spec/process-spec.ts';

@@ -58,6 +58,7 @@ import type { SubresourceHandler } from './subresource-handler.ts';
 import { metadataEncoder, tableEncoder, tableOptionsOf } from '../negotiation/table.ts';
 import { viewEncoder, viewError } from '../negotiation/version-view.ts';
 import type { ServerMetrics } from '../metrics.ts';
+import type { SlowClients } from './slow-clients.ts';
 import { serveWatch } from './watch-response.ts';
 import { auditResponse } from '../../audit/auditor.ts';
 import { auditRequestBody } from './audited-body.ts';
@@ -74,6 +75,7 @@ const UPDATE_OR_CREATE_TRIES_MAX = 5;
 interface ResourceHandlerOptions {
   readonly resources: ServedResources;
   readonly reads: CacheReads;
+  readonly slowClients: SlowClients;
   readonly protobufItems: ProtobufItems;
   readonly metrics: Pick<ServerMetrics, 'watchEventCounter'>;
   readonly admission: AdmissionChain;
@@ -235,6 +237,7 @@ export class ResourceHandler {
         yield* listSteps(response, yamlListBody(result, bodyOf), { contentType: 'application/yaml' });
       else yield* listSteps(response, bodyOf(result), { gzip, contentType: 'application/json' });
     }
+    using _tracked = this.#options.slowClients.trackList(response, registry.cache, result.objects);
     await work.run(steps());
   }
 
@@ -257,6 +260,7 @@ export class ResourceHandler {
     await serveWatch(response, reads, {
       work: request.work,
       cache: registry.cache,
+      slowClients: this.#options.slowClients,
       converter,
       resource,
       metadataVersion: mediaType.as === 'metadata' ? metaApiVersionOf(mediaType) : undefined,

@@ -9,6 +9,7 @@ import { encodeControlFrame, type FrameEncoder } from '../../cache/cache-event.t
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { WatchCache } from '../../cache/watch-cache.ts';
 import type { WatchScope } from '../../cache/watcher-index.ts';
+import type { SlowClients } from './slow-clients.ts';
 import type { CacheReads } from './cache-reads.ts';
 import { predicateOf, scopeOf, type ListOptions } from './list-options.ts';
 import type { ObjectConverter } from '../negotiation/object-converter.ts';
@@ -22,6 +23,7 @@ const UNREAD_SHUTDOWN_MS = 5000;
 interface WatchRequestOptions {
   readonly work: LongWork;
   readonly cache: WatchCache;
+  readonly slowClients: SlowClients;
   /** Converts cached objects to the watched version. */
   readonly converter?: ObjectConverter | undefined;
   readonly resource: Resource;
@@ -73,6 +75,7 @@ export async function serveWatch(
   const watcherOptions: CacheWatcherOptions = {
     output,
     matches,
+    backlogLimit: request.slowClients,
     encoder: request.encoder,
     onEvent: request.onEvent,
     bookmark: options.allowWatchBookmarks ? bookmarkEncoder(request) : undefined,
@@ -103,6 +106,7 @@ export async function serveWatch(
     const started = cache.watch(watcher, scope, revision);
     ({ remove } = started);
     if (initial !== undefined) {
+      using _tracked = request.slowClients.trackList(response, cache, initial);
       const converted = (await converter?.objects(initial))?.filter((each) => matches?.(each) ?? true);
       await request.work.run(watcher.initialSteps(converted ?? initial, { endBookmark: sendInitialEvents === true }));
     } else if (converter === undefined) await request.work.run(watcher.replaySteps(started.missed));

@@ -39,7 +39,10 @@ export function acceptWatchSocket(request: Request, socket: Socket, contentType:
     throw newStatusError('Forbidden', 'a watch over WebSocket needs an Origin header with a URL');
   const [protocol = '', ...others] = offeredProtocols(request);
   if (others.length > 0) throw newBadRequest('a watch over WebSocket takes at most one subprotocol besides the token');
-  const webSocket = acceptWebSocket(request, socket.setKeepAlive(true, KEEP_ALIVE_MS), protocol, CLOSE_TIMEOUT_MS);
+  const webSocket = acceptWebSocket(request, socket.setKeepAlive(true, KEEP_ALIVE_MS), protocol, {
+    closeTimeout: CLOSE_TIMEOUT_MS,
+    ignoresMessages: true,
+  });
   const binary = contentType.includes('protobuf');
   const output = new Writable({
     write(events: Buffer, _encoding, done) {

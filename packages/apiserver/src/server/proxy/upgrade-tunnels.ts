@@ -124,7 +124,7 @@ export class UpgradeTunnels {
       );
     const socket = this.#take(raw, response).once('close', () => source.destroy());
     response.writeHead(101);
-    const webSocket = acceptWebSocket(raw, socket, protocol);
+    const webSocket = acceptWebSocket(raw, socket, protocol, { ignoresMessages: true });
     if (webSocket === undefined) return;
     const isText = protocol === 'base64.binary.k8s.io';
     // An empty first message signals that the stream is ready.

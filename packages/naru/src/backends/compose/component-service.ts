@@ -5,7 +5,7 @@ import { addAbortListener, once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { diskBackedDir, memoryLimitBytes } from '../../base/machine-memory.ts';
+import { diskBackedDir, memoryLimitBytes } from '@naru/node/machine-memory';
 import { followStopLimits } from '../../base/stop-signals.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { componentCommand, componentEnvironment, type ComponentCommand } from '../../process/component-command.ts';

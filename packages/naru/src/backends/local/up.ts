@@ -6,7 +6,7 @@ import { markBackupDir } from '../../backups/rotate-backups.ts';
 import { unsupportedSystem } from '../../base/installation.ts';
 import { launcherSettings } from '../../base/launcher-settings.ts';
 import { withCommands, type CommandContext } from '../../base/terminal.ts';
-import { memoryLimitBytes } from '../../base/machine-memory.ts';
+import { memoryLimitBytes } from '@naru/node/machine-memory';
 import { superviseInBackground } from '../../daemon/background.ts';
 import { superviseCluster, supervisedCluster } from '../../daemon/cluster-daemon.ts';
 import { backgroundLines, printReady } from '../../daemon/start-banner.ts';

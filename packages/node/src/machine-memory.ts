@@ -1,20 +1,13 @@
 /** The memory limit and the OOM kills of this process's cgroup, v1 or v2. */
-import { accessSync, constants, readFileSync, statfsSync } from 'node:fs';
+import { accessSync, constants, statfsSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
+import { readOrEmpty } from './read-or-empty.ts';
 
 const TMPFS_MAGIC = 0x01_02_19_94;
 
 /** Returns '' for a file that cannot be read. */
 type Read = (path: string) => string;
-
-function readOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
-}
 
 /** The contents of these files in the cgroup, then in each ancestor. A container may see its own cgroup as the root. */
 function readCgroups(names: readonly string[], read: Read): readonly string[] {
