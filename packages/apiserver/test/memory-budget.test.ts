@@ -1,6 +1,16 @@
 import assert from 'node:assert/strict';
 import type { Duplex } from 'node:stream';
-import { configMaps, endpointSlices, isForbidden, leases, pods, volumeAttachments } from '@naru/api';
+import {
+  clusterRoles,
+  configMaps,
+  endpoints,
+  endpointSlices,
+  isForbidden,
+  leases,
+  pods,
+  volumeAttachments,
+  type ObjectMeta,
+} from '@naru/api';
 import type { Connect } from '@naru/component';
 import t from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
@@ -121,6 +131,12 @@ await t.test('each class of write has a fixed limit', async (t) => {
   const operator = 'system:serviceaccount:a:operator';
   const update = { oldBytes: 100 };
   const terminating = { deletionTimestamp: '2026-01-01T00:00:00Z' };
+  const slice = (count: number) => ({ metadata: {}, endpoints: Array.from({ length: count }, () => ({})) });
+  const subsets = (ready: number, unready: number) => ({
+    metadata: {},
+    subsets: [{ addresses: slice(ready).endpoints }, { notReadyAddresses: slice(unready).endpoints }],
+  });
+  const byController = { ...update, user: controller };
   const growth = {
     create: {},
     createByController: { user: controller, resource: pods, metadata: { namespace: 'default' } },
@@ -134,30 +150,49 @@ await t.test('each class of write has a fixed limit', async (t) => {
   };
   const margin = {
     smallUpdate: update,
+    annotateLease: { ...update, resource: leases, metadata: { annotations: { a: 'b' } }, old: { metadata: {} } },
+    newEndpoint: { ...byController, resource: endpointSlices, object: slice(2), old: slice(1) },
+    newAddress: { ...byController, resource: endpoints, object: subsets(1, 1), old: subsets(1, 0) },
+    aggregatedRules: { ...byController, bytes: 9000, resource: clusterRoles },
     volumeAttachment: { user: controller, resource: volumeAttachments, metadata: { name: 'a' } },
     ownedPod: { resource: pods, bytes: 9000, metadata: { ownerReferences: [owner] } },
     ownedPodByController: { user: controller, resource: pods, metadata: { ownerReferences: [owner] } },
   };
+  const finalizing = {
+    statusOfTerminating: { ...update, user: operator, subresource: 'status', metadata: terminating },
+  };
   const newLease = { newLease: { user: operator, resource: leases } };
   const exempt = {
     shrink: { oldBytes: 900 },
-    terminate: { ...update, metadata: terminating },
+    terminate: { ...update, metadata: terminating, old: { metadata: {} } },
+    finalize: { ...update, metadata: terminating, old: { metadata: { ...terminating, finalizers: ['a.b/c'] } } },
     evict: { ...update, resource: pods, subresource: 'eviction' },
     scale: { ...update, subresource: 'scale' },
     renewLease: { ...update, user: operator, resource: leases },
     nodeLease: { user: 'system:node:a', resource: leases },
     podStatus: { ...update, bytes: 9000, user: 'system:node:a', resource: pods, subresource: 'status' },
     bind: { ...update, user: 'system:kube-scheduler', resource: pods, subresource: 'binding' },
-    endpointSlice: { ...update, user: controller, resource: endpointSlices },
+    taint: byController,
+    changedEndpoint: { ...byController, bytes: 9000, resource: endpointSlices, object: slice(2), old: slice(2) },
+    unreadyAddress: { ...byController, resource: endpoints, object: subsets(1, 1), old: subsets(2, 0) },
+    bootstrapUpdate: { ...update, bytes: 9000, user: 'system:apiserver' },
     bootstrapObject: { user: 'system:apiserver' },
   };
-  const writes: Record<string, Partial<BudgetWrite>> = { ...growth, ...margin, ...newLease, ...exempt };
-  const create = { resource: configMaps, subresource: '', metadata: {}, user: 'joe', bytes: 500, oldBytes: undefined };
+  const writes: Record<string, Partial<BudgetWrite> & { metadata?: ObjectMeta }> = {
+    ...growth,
+    ...margin,
+    ...finalizing,
+    ...newLease,
+    ...exempt,
+  };
+  const create = { resource: configMaps, subresource: '', user: 'joe', bytes: 500, oldBytes: undefined };
   const admittedAt = (share: number): readonly string[] => {
     objects.sizeBytes = share * MIB;
     return Object.keys(writes).filter((name) => {
       try {
-        budget.release(budget.admit({ ...create, ...writes[name] }));
+        budget.release(
+          budget.admit({ ...create, object: { metadata: writes[name]?.metadata ?? {} }, ...writes[name] }),
+        );
         return true;
       } catch (error) {
         if (!isForbidden(error)) throw error;
@@ -166,10 +201,12 @@ await t.test('each class of write has a fixed limit', async (t) => {
     });
   };
   t.strictSame(admittedAt(0.9), Object.keys(writes));
-  for (const share of [1, 1.15]) t.strictSame(admittedAt(share), Object.keys({ ...margin, ...newLease, ...exempt }));
-  for (const share of [1.2, 5]) t.strictSame(admittedAt(share), Object.keys({ ...newLease, ...exempt }));
+  for (const share of [1, 1.15])
+    t.strictSame(admittedAt(share), Object.keys({ ...margin, ...finalizing, ...newLease, ...exempt }));
+  t.strictSame(admittedAt(1.2), Object.keys({ ...finalizing, ...newLease, ...exempt }));
+  for (const share of [1.5, 5]) t.strictSame(admittedAt(share), Object.keys({ ...newLease, ...exempt }));
   leaseCache.size = 103;
-  t.strictSame(admittedAt(1.2), Object.keys(exempt), "users' new Leases are bounded");
+  t.strictSame(admittedAt(1.5), Object.keys(exempt), "users' new Leases are bounded");
 });
 
 await t.test('a full cluster admits the replacement of each pod that fails', async (t) => {

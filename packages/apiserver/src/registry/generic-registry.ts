@@ -97,6 +97,7 @@ interface PendingWrite {
   readonly removed?: UnstructuredObject | undefined;
   /** The size of the stored object, unless the write creates it. */
   readonly oldBytes?: number;
+  readonly old?: UnstructuredObject;
   readonly object: UnstructuredObject;
   /** The object in the storage version. */
   readonly toStore: UnstructuredObject;
@@ -321,7 +322,8 @@ export class GenericRegistry {
         cost = budget.admit({
           resource: this.resource,
           subresource: context.fieldManager?.subresource ?? '',
-          metadata: toStore.metadata,
+          object: toStore,
+          old: pending.old,
           user: context.user.name,
           bytes: value.length,
           oldBytes,
@@ -437,6 +439,7 @@ export class GenericRegistry {
       transition,
       removed: remove ? old : undefined,
       oldBytes: stored.value.length,
+      old,
     };
     const { result, value } = await this.#write(pending, context, async (bytes) =>
       remove

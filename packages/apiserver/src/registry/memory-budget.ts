@@ -72,13 +72,13 @@ export class MemoryBudget {
    * @throws StatusError Forbidden
    */
   admit(write: BudgetWrite): number {
-    const { resource, metadata, bytes, oldBytes } = write;
+    const { resource, object, bytes, oldBytes } = write;
     const cost = costOf(resource, oldBytes === undefined ? 1 : 0, bytes - (oldBytes ?? 0));
     if (cost <= 0) return 0;
     const { memory, disk } = this.usage();
     const used = memory.usedBytes + this.#inFlightBytes;
     if (used + cost > this.#bytesMax && used + cost > this.#limitOf(write))
-      throw newForbidden(resource, metadata.name ?? '', this.#describe(used, disk.usedBytes));
+      throw newForbidden(resource, object.metadata.name ?? '', this.#describe(used, disk.usedBytes));
     this.#inFlightBytes += cost;
     return cost;
   }

@@ -2,6 +2,7 @@ import {
   endpoints,
   isAlreadyExists,
   isConflict,
+  isForbidden,
   keyOf,
   namespaceOf,
   pods,
@@ -21,7 +22,7 @@ import { TriggerTimes } from '../endpointslice/trigger-times.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
-import { planEndpoints } from './plan.ts';
+import { listedPods, planEndpoints } from './plan.ts';
 
 /** Syncs the Endpoints of each Service that has a selector with its pods. */
 export class EndpointsController extends KeyedLoop {
@@ -86,6 +87,11 @@ export class EndpointsController extends KeyedLoop {
           reason,
           message: `Failed to ${what} ${key}: ${messageOf(error)}`,
         });
+      }
+      // A full cluster refuses new addresses. The listed ones must still follow their pods.
+      if (present !== undefined && isForbidden(error)) {
+        const smaller = planEndpoints(service, listedPods(selected, present), present);
+        if (smaller.type === 'update') await client.update(endpoints, smaller.endpoints, { signal });
       }
       throw error;
     }

@@ -69,6 +69,13 @@ export function planEndpoints(
   return facts(endpoints) === facts(present) ? { type: 'none' } : { type: 'update', endpoints };
 }
 
+/** The pods that have an address in the Endpoints. */
+export function listedPods(pods: readonly Stored<Pod>[], { subsets = [] }: Endpoints): readonly Stored<Pod>[] {
+  const all = subsets.flatMap(({ addresses = [], notReadyAddresses = [] }) => [...addresses, ...notReadyAddresses]);
+  const listed = new Set(all.map(({ targetRef }) => targetRef?.uid));
+  return pods.filter(({ metadata }) => listed.has(metadata.uid));
+}
+
 /** Normalizes subsets for comparison, since the API server and other writers may order them differently. */
 function sorted(subsets: readonly Subset[]): string[] {
   return subsets.map((each) => canonicalJson(each)).sort();

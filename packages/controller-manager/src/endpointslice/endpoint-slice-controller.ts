@@ -20,12 +20,12 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
-import { CONTROLLER_NAME, planEndpointSlices, type EndpointSlicePlan, type TopologyOutcome } from './plan.ts';
+import { CONTROLLER_NAME, planEndpointSlices, type TopologyOutcome } from './plan.ts';
 import { enqueueAffectedServices, podSelectorOf } from './service-selection.ts';
 import { isManagedBy, SliceTracker } from './slice-tracker.ts';
 import { isTopologyAware, zoneCapacityOf } from './plan/topology-hints.ts';
 import { TriggerTimes } from './trigger-times.ts';
-import { writeSlices } from './write-slices.ts';
+import { writeSlices, type SliceWrites } from './write-slices.ts';
 
 const BY_SERVICE = 'service';
 const BY_NODE = 'node';
@@ -110,7 +110,7 @@ export class EndpointSliceController extends KeyedLoop {
       slices,
       maxEndpointsPerSlice: this.context.options.maxEndpointsPerSlice,
     });
-    await this.#applyPlan(key, service, plan, signal);
+    await this.#write(service, { key, slices, plan, signal });
     this.#reportTopology(key, service, plan.topology);
     // No retry is needed: the pod's deletion or the Node's return enqueues the Service.
     const skipped = plan.withoutNode.map(
@@ -136,9 +136,9 @@ export class EndpointSliceController extends KeyedLoop {
     }
   }
 
-  async #applyPlan(key: string, service: Stored<Service>, plan: EndpointSlicePlan, signal: AbortSignal): Promise<void> {
+  async #write(service: Stored<Service>, writes: SliceWrites): Promise<void> {
     try {
-      await writeSlices(this.context.client, this.#tracker, { key, plan, signal });
+      await writeSlices(this.context.client, this.#tracker, writes);
     } catch (error) {
       if (isNamespaceTerminating(error)) return;
       this.#reportFailure(service, messageOf(error));

@@ -289,6 +289,14 @@ function sliceLabels(service: Stored<Service>): Record<string, string> {
 }
 
 /** Identifies an endpoint by its pod's UID, or else by its addresses. */
+/** The slice without the endpoints that `present` lacks; undefined if its endpoints and ports then equal those. */
+export function withoutNewEndpoints(slice: EndpointSlice, present: EndpointSlice): EndpointSlice | undefined {
+  const listed = new Set(present.endpoints?.map(endpointKey));
+  const endpoints = (slice.endpoints ?? []).filter((each) => listed.has(endpointKey(each)));
+  const isSame = semanticDeepEqual([endpoints, slice.ports ?? []], [present.endpoints ?? [], present.ports ?? []]);
+  return isSame ? undefined : { ...slice, endpoints };
+}
+
 function endpointKey({ targetRef, addresses }: Endpoint): string {
   return targetRef?.uid ?? addresses.join(',');
 }

@@ -61,7 +61,12 @@ export class EndpointSliceMirroringController extends KeyedLoop {
       present === undefined ||
       !isMirrored(present)
     ) {
-      await writeSlices(client, this.#tracker, { key, plan: { create: [], update: [], remove: slices }, signal });
+      await writeSlices(client, this.#tracker, {
+        key,
+        slices,
+        plan: { create: [], update: [], remove: slices },
+        signal,
+      });
       return;
     }
     // The garbage collector deletes the slices along with their Endpoints.
@@ -81,7 +86,7 @@ export class EndpointSliceMirroringController extends KeyedLoop {
         `A max of ${max} addresses can be mirrored to EndpointSlices per Endpoints subset. ${plan.tooMany} addresses were skipped`,
       );
     try {
-      await writeSlices(client, this.#tracker, { key, plan, signal });
+      await writeSlices(client, this.#tracker, { key, slices, plan, signal });
     } catch (error) {
       if (!isNamespaceTerminating(error)) throw error;
     }
