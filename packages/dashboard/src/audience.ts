@@ -58,7 +58,8 @@ export class Audience implements AsyncDisposable {
   }
 
   #send(update: Update): void {
-    const line = `${JSON.stringify(update)}\n`;
+    // Pages that are behind share a buffer, but each would get its own copy of a string.
+    const line = Buffer.from(`${JSON.stringify(update)}\n`);
     for (const page of this.#pages) {
       if (page.writableLength > BACKLOG_BYTES_MAX) page.destroy();
       else page.write(line);
