@@ -48,23 +48,23 @@ export class LimitedCluster {
     return stderr;
   }
 
-  async call(
-    method: string,
-    path: string,
-    body?: object,
-    timeoutMs = patient.deadlineMs,
-  ): Promise<{ readonly status: number; readonly text: string }> {
+  /** Resolves when the response headers arrive. */
+  async open(method: string, path: string, body?: object, timeoutMs = patient.deadlineMs): Promise<IncomingMessage> {
     const options = {
       method,
       agent: this.#agent,
       signal: AbortSignal.timeout(timeoutMs),
-      headers: { 'content-type': 'application/json' },
+      headers: { 'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json' },
     };
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    return await new Promise<IncomingMessage>((resolve, reject) => {
       request(this.cluster.server + path, options, resolve)
         .on('error', reject)
         .end(JSON.stringify(body));
     });
+  }
+
+  async call(...args: Parameters<LimitedCluster['open']>): Promise<{ readonly status: number; readonly text: string }> {
+    const response = await this.open(...args);
     return { status: response.statusCode ?? 0, text: await text(response) };
   }
 
@@ -72,6 +72,14 @@ export class LimitedCluster {
     const answer = await this.call(method, path, body);
     assert.ok(answer.status < 300, `${method} ${path}: ${answer.text.slice(0, 500)}`);
     return answer.text;
+  }
+
+  /** The share of the memory budget that is in use. */
+  async budgetShare(): Promise<number> {
+    const metrics = await this.ok('GET', '/metrics');
+    const [, budget] = /^naru_object_quota_bytes\{storage="memory"\} (\S+)$/mu.exec(metrics) ?? [];
+    const [, used] = /^naru_object_quota_used_bytes\{storage="memory"\} (\S+)$/mu.exec(metrics) ?? [];
+    return Number(used) / Number(budget);
   }
 
   async count(path: string): Promise<number> {
