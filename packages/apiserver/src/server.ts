@@ -272,6 +272,7 @@ export class KubeApiserver implements Component {
     });
     this.#http2 = createHttp2Server({
       streamsMax: config.http2MaxStreamsPerConnection ?? 0,
+      backlogLimit: slowClients,
       clock: realTime(clock),
       handle: (request, response) => this.#http.routing(request, response),
     });

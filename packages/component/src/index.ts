@@ -4,7 +4,7 @@ export { readAsciiText, readBytes, readText } from './configuration/read-file.ts
 export { readServerList, ServerList } from './configuration/server-list.ts';
 export { DirectoryInUseError, lockDirectory, type DirectoryLock } from './directory-lock.ts';
 export { syncDirectory, writeAllDurably, writeDurably, writeDurablySync } from './durable-file.ts';
-export { Backlog, BacklogLimit, type Transfer } from './http/backlog-limit.ts';
+export { Backlog, BacklogLimit, STALLED_BYTES_MIN, type Transfer } from './http/backlog-limit.ts';
 export { handleClientError } from './http/client-errors.ts';
 export { acceptStream, type Connect } from './http/connect.ts';
 export { formatHead, isFieldValue, isToken, listMembers, trimSpace, type FieldList } from './http/fields.ts';

@@ -1,4 +1,4 @@
-import { http, type Clock } from '@naru/component';
+import { http, type BacklogLimit, type Clock } from '@naru/component';
 import { Http2Server, type HttpRequest, type HttpResponse } from '@naru/component/http2';
 import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
 
@@ -14,6 +14,7 @@ const methods: ReadonlySet<string> = new Set(http.METHODS);
 /** Creates the HTTP/2 server with upstream's limits. A `streamsMax` of 0 selects the default. */
 export function createHttp2Server(options: {
   readonly streamsMax: number;
+  readonly backlogLimit: BacklogLimit;
   readonly clock: Clock;
   readonly handle: (request: HttpRequest, response: HttpResponse) => void;
 }): Http2Server {
@@ -25,6 +26,7 @@ export function createHttp2Server(options: {
     prefaceTimeoutMs: HEADERS_TIMEOUT_MS,
     idleTimeoutMs: KEEP_ALIVE_TIMEOUT_MS,
     pingIntervalMs: PING_INTERVAL_MS,
+    backlogLimit: options.backlogLimit,
     clock: options.clock,
     handle: (request, response) => {
       if (methods.has(request.method)) return options.handle(request, response);

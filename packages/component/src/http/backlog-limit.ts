@@ -18,7 +18,7 @@ const DEFAULT_BYTES_MIN = 32 * 1024 * 1024;
 const REFERENCE_BYTES = 16;
 const SAMPLE_MS = 1000;
 /** A transfer is stalled if it holds this many bytes, and moves fewer between two samples. A paused terminal or pipe holds less. */
-const STALLED_BYTES_MIN = 128 * 1024;
+export const STALLED_BYTES_MIN = 128 * 1024;
 
 /** Data on its way to or from one client. */
 export interface Transfer {

@@ -15,6 +15,8 @@ export interface ResponseConnection {
   readonly date: string;
   /** Sends GOAWAY. The connection closes once its streams have ended. */
   drain(): void;
+  /** Called when a response first has to wait for flow control. */
+  onBlocked(response: Http2Response): void;
 }
 
 type Callback = () => void;
@@ -66,6 +68,7 @@ export class Http2Response extends Stream implements HttpResponse {
   #head: Buffer | undefined;
   #trailers: Buffer | undefined;
   #writtenLength = 0;
+  #hasBlocked = false;
 
   constructor(request: Http2Request, stream: Http2Stream, connection: ResponseConnection) {
     super();
@@ -167,6 +170,10 @@ export class Http2Response extends Stream implements HttpResponse {
     this.#writtenLength += chunk.length;
     if (this.#mayHaveBody) stream.write([typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk]);
     this.writableNeedDrain ||= stream.queuedBytes > 0;
+    if (this.writableNeedDrain && !this.#hasBlocked) {
+      this.#hasBlocked = true;
+      this.#connection.onBlocked(this);
+    }
     if (onSent !== undefined) {
       if (this.writableNeedDrain) this.once('drain', onSent);
       else process.nextTick(onSent);

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import type { BacklogLimit } from '../http/backlog-limit.ts';
 import { trimSpace } from '../http/fields.ts';
 import type { Cancel, Clock } from '../time/clock.ts';
 import { Http2Error } from './frames.ts';
@@ -27,6 +28,8 @@ export interface Http2ServerOptions extends Http2Limits {
   readonly pingIntervalMs?: number;
   /** Strips the spaces at either end of a value, as an HTTP/1.1 parser does. Default: they reach the handler, as in Go. */
   readonly trimsValues?: boolean;
+  /** Bounds the sum of the responses that wait for flow control. */
+  readonly backlogLimit?: BacklogLimit;
   readonly clock: Clock;
   /** Must not throw. It answers `Expect: 100-continue` itself. */
   readonly handle: (request: Http2Request, response: Http2Response) => void;
@@ -113,6 +116,16 @@ class ServerConnection implements ResponseConnection {
     this.#connection.announceClose();
     this.#connection.ping(close);
     this.#timers.set('notice', this.#options.clock.after(DRAIN_NOTICE_MS, close));
+  }
+
+  onBlocked(response: Http2Response): void {
+    const { stream } = response;
+    const untrack = this.#options.backlogLimit?.track({
+      heldBytes: () => stream.queuedBytes,
+      position: () => stream.sentBytes,
+      drop: () => response.destroy(),
+    });
+    if (untrack !== undefined) response.once('close', untrack);
   }
 
   #serve(stream: Http2Stream): void {

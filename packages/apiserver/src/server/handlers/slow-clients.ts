@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import type { FastifyInstance } from 'fastify';
-import { BacklogLimit, type Transfer } from '@naru/component';
+import { BacklogLimit, STALLED_BYTES_MIN, type Transfer } from '@naru/component';
 import { Http2Response, type HttpResponse } from '@naru/component/http2';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { WatchCache } from '../../cache/watch-cache.ts';
@@ -11,31 +11,27 @@ import type { WatchCache } from '../../cache/watch-cache.ts';
 const LIST_BYTES = 512 * 1024;
 
 export class SlowClients extends BacklogLimit {
-  /** Tracks the server's connections and requests. A proxied request has only a pipe's buffer, and never reaches the hook. */
+  /** Tracks the server's connections and uploads. A proxied request has only a pipe's buffer, and never reaches the hook. */
   trackServer(app: FastifyInstance): void {
     const { server } = app;
     server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) =>
       this.trackSocket(socket),
     );
     app.addHook('preParsing', (_request, reply, payload, done) => {
-      this.#trackRequest(reply.raw);
+      this.#trackUpload(reply.raw);
       done(null, payload);
     });
   }
 
-  /** Tracks the body that has arrived so far, and the part of an HTTP/2 response that waits for flow control. */
-  #trackRequest(response: HttpResponse): void {
+  /** Tracks the part of a large request body that has arrived. */
+  #trackUpload(response: HttpResponse): void {
     const { req } = response;
-    const stream = response instanceof Http2Response ? response.stream : undefined;
-    if (response.closed || (stream === undefined && req.complete)) return;
-    const start = stream === undefined ? req.socket.bytesRead : 0;
-    const received = (): number => stream?.receivedBytes ?? req.socket.bytesRead - start;
-    const untrack = this.track({
-      heldBytes: () => (req.complete ? 0 : received()) + (stream?.queuedBytes ?? 0),
-      position: () => received() + (stream?.sentBytes ?? 0),
-      drop: () => response.destroy(),
-    });
-    response.once('close', untrack);
+    if (req.complete || response.closed || Number(req.headers['content-length']) < STALLED_BYTES_MIN) return;
+    const start = req.socket.bytesRead;
+    const received = (): number =>
+      response instanceof Http2Response ? response.stream.receivedBytes : req.socket.bytesRead - start;
+    const heldBytes = (): number => (req.complete ? 0 : received());
+    response.once('close', this.track({ heldBytes, position: received, drop: () => response.destroy() }));
   }
 
   /** Tracks objects while a response lists them. Those that the cache has replaced since stay in memory only for this client. */
