@@ -164,22 +164,21 @@ const writeString: Write = (json, out) => {
   out.string(String(json.value()));
 };
 
-const writeInt32: Write = (json, out) => {
-  const value = Number(json.text()) | 0;
-  if (value >= 0) out.uint32(value);
-  else out.int64(BigInt(value));
-};
-
-const writeInt64: Write = (json, out) => {
-  const value = json.value();
-  out.int64(value instanceof LargeInteger ? value.exact : BigInt(Number.isInteger(value) ? Number(value) : 0));
-};
+function integerWriter(bits: 32 | 64): Write {
+  return (json, out) => {
+    const small = json.smallInteger();
+    if (small !== undefined) return out.uint32(small);
+    const value = json.value();
+    if (bits === 32) return out.int64(BigInt(Number(value) | 0));
+    out.int64(value instanceof LargeInteger ? value.exact : BigInt(Number.isInteger(value) ? Number(value) : 0));
+  };
+}
 
 const scalarWriters: Readonly<Record<string, readonly [wireType: number, write: Write]>> = {
   bool: [VARINT, (json, out) => out.uint32(json.bytes[json.skip()] === TRUE ? 1 : 0)],
-  int32: [VARINT, writeInt32],
-  int64: [VARINT, writeInt64],
-  uint32: [VARINT, writeInt64],
+  int32: [VARINT, integerWriter(32)],
+  int64: [VARINT, integerWriter(64)],
+  uint32: [VARINT, integerWriter(64)],
   double: [DOUBLE, (json, out) => out.double(Number(json.text()))],
   string: [LENGTH_DELIMITED, writeString],
   bytes: [LENGTH_DELIMITED, (json, out) => out.string(String(json.value()), 'base64')],

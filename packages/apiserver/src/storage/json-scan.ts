@@ -10,6 +10,8 @@ const BACKSLASH = 0x5c;
 const SPACE = 0x20;
 const COMMA = 0x2c;
 const COLON = 0x3a;
+const ZERO = 0x30;
+const NINE = 0x39;
 /** Up to this length, a loop finds the end of a string faster than `indexOf`. */
 const SHORT_STRING_BYTES = 128;
 
@@ -92,6 +94,18 @@ export class JsonCursor {
   text(): string {
     const start = this.skip();
     return this.bytes.toString('utf8', start, this.at);
+  }
+
+  /** Reads the next value if it is an integer from 0 to 999,999,999, as most are. Returns undefined otherwise. */
+  smallInteger(): number | undefined {
+    let byte = this.peek();
+    let { at } = this;
+    let value = 0;
+    for (const end = at + 9; at < end && byte >= ZERO && byte <= NINE; byte = this.bytes[++at] ?? 0)
+      value = 10 * value + byte - ZERO;
+    if (!isSeparator(byte) && !isClosing(byte)) return undefined;
+    this.at = at;
+    return value;
   }
 
   /** Reads and parses the next key or value. */
