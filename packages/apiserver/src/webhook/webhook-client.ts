@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { posix } from 'node:path';
 import { BoundedMap, type Model, parseJson } from '@naru/api';
 import { request, type Agent, type Dispatcher } from 'undici';
-import { timeoutSignal, type RestClientMetrics, type VirtualTime } from '@naru/component';
+import { startTimeout, type RestClientMetrics, type VirtualTime } from '@naru/component';
 import { lenientAgent } from '@naru/component/lenient-agent';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { responseText } from './response-text.ts';
@@ -84,9 +84,7 @@ export class WebhookClient {
     let text: string | undefined;
     const call = new AbortController();
     this.#calls.add(call);
-    using deadline = timeoutSignal(timeoutMs);
-    const expire = (): void => call.abort(deadline.reason);
-    deadline.addEventListener('abort', expire);
+    const cancelTimeout = startTimeout(timeoutMs, () => call.abort(new Error('context deadline exceeded')));
     try {
       if (this.#interruption !== undefined) throw this.#interruption;
       const { signal } = call;
@@ -97,7 +95,7 @@ export class WebhookClient {
     } catch (error) {
       throw new Error(`Post ${JSON.stringify(url)}: ${reasonOf(error)}`, { cause: error });
     } finally {
-      deadline.removeEventListener('abort', expire);
+      cancelTimeout();
       this.#calls.delete(call);
       const cost = {
         seconds: Math.max(0, this.#now() - begunMs) / 1000,
@@ -199,6 +197,5 @@ function cleanPath(path: string): string {
 
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  if (error.name === 'TimeoutError') return 'context deadline exceeded';
   return error.cause instanceof Error ? error.cause.message : error.message;
 }
