@@ -47,7 +47,7 @@ export async function measureCharts(costs: Costs): Promise<void> {
   const [helm, kubectl] = [await ensureHelm(), await ensureKubectl()];
   for (const [applications, count] of [
     [1, 4],
-    [60, 1],
+    [40, 1],
   ] as const) {
     const objects = Array.from({ length: applications }, (_, i) => application(`app-${i}`)).flat();
     const chart = join(costs.systems.ours.dir, `chart-${applications}`);
