@@ -163,7 +163,7 @@ export class Snapshotter<R> {
 
   /** @returns the size of the file */
   async #write(metadata: SnapshotMetadata): Promise<number> {
-    const { wal, snapshots, membership, stateMachine, monitor, clock, signal } = this.#options;
+    const { snapshots, membership, stateMachine, monitor, clock, signal } = this.#options;
     const [logBytes, { storeBytes }] = [this.#logBytes, monitor.usage];
     // A snapshot holds up compaction, a restore and the shutdown, and on a full disk the writes.
     const isUrgent = (): boolean =>
@@ -175,8 +175,6 @@ export class Snapshotter<R> {
     try {
       return await snapshots.save({ ...metadata, context: membership.encode() }, pacedChunks(chunks, clock, isUrgent), {
         beforeWrite: async (writtenBytes, bytes) => {
-          // The log goes first, so that a write waits for one step at most. But it must not grow faster than the snapshot.
-          if (writtenBytes >= this.#logBytes - logBytes) await wal.lastAppend;
           monitor.unfinishedBytes = writtenBytes;
           monitor.measure();
           if (this.#mustDropFallback) await this.#prune();

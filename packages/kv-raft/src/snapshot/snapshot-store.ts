@@ -10,8 +10,8 @@ import { decodeSnapshot, encodeSnapshot, headerBytes, type SnapshotHeader } from
 
 const snapshotPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.snap$/u;
 const READ_BYTES = 256 << 10;
-/** A snapshot is synced in steps of at least this size, because a sync of the log waits for what the disk is already writing. */
-const SYNC_BYTES = 128 << 10;
+/** A snapshot is synced in steps of this size, because a sync of the log waits for what the disk is already writing. */
+const SYNC_BYTES = 512 << 10;
 
 function snapshotName(mark: SnapshotMark): string {
   const hex = (value: number): string => value.toString(16).padStart(16, '0');
