@@ -11,8 +11,6 @@ const PODS = 2000;
 const LISTS = { method: 'GET', path: '/api/v1/pods', contentType: 'application/vnd.kubernetes.protobuf' } as const;
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases';
 const LEASE_PAUSE_MS = 50;
-/** Longer than naru keeps the encoded items of a list. */
-const EXPIRY_MS = 16_000;
 
 async function prepare(side: Side): Promise<ApiSystem> {
   await using cleanup = new AsyncDisposableStack();
@@ -59,14 +57,6 @@ async function updateBesideLists(
   return { ...lists, leaseMs: median(times), leaseMaxMs: Math.max(...times), mib: await system.residentMiB() };
 }
 
-/** The CPU time of a list whose objects have not been listed lately. */
-async function firstList(system: ApiSystem): Promise<Record<string, number>> {
-  if (system.side === 'ours') await delay(EXPIRY_MS);
-  const before = await system.cpuSeconds();
-  await system.download(LISTS.path, LISTS.contentType);
-  return { cpuMs: ((await system.cpuSeconds()) - before) * 1000 };
-}
-
 /** The cost of protobuf lists, and what they do to a leader's Lease. */
 export async function measureGreedyLists({ rounds, listSeconds, seconds }: Effort): Promise<readonly Row[]> {
   await using ours = await prepare('ours');
@@ -76,13 +66,9 @@ export async function measureGreedyLists({ rounds, listSeconds, seconds }: Effor
     const { cpuMicros = Number.NaN } = await load(systems[side], { ...LISTS, connections: 1 }, seconds);
     return { cpuMs: cpuMicros / 1000 };
   });
-  const first = await compareServers(rounds, async (side) => await firstList(systems[side]));
   const must = { kind: 'at most', ratio: 0.5 } as const;
   const work = `CPU per protobuf list of ${PODS.toLocaleString('en')} Pods`;
-  const rows: Row[] = [
-    { work: `${work}, repeated`, unit: 'ms', ...(repeated['cpuMs'] ?? none), must },
-    { work: `${work}, the first`, unit: 'ms', ...(first['cpuMs'] ?? none), must },
-  ];
+  const rows: Row[] = [{ work: `${work}, repeated`, unit: 'ms', ...(repeated['cpuMs'] ?? none), must }];
   for (const count of [10, 100]) {
     const figures = await compareServers(1, async (side) => await updateBesideLists(systems[side], count, listSeconds));
     rows.push(

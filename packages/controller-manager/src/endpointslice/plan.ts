@@ -288,7 +288,6 @@ function sliceLabels(service: Stored<Service>): Record<string, string> {
   };
 }
 
-/** Identifies an endpoint by its pod's UID, or else by its addresses. */
 /** The slice without the endpoints that `present` lacks; undefined if its endpoints and ports then equal those. */
 export function withoutNewEndpoints(slice: EndpointSlice, present: EndpointSlice): EndpointSlice | undefined {
   const listed = new Set(present.endpoints?.map(endpointKey));
@@ -297,6 +296,7 @@ export function withoutNewEndpoints(slice: EndpointSlice, present: EndpointSlice
   return isSame ? undefined : { ...slice, endpoints };
 }
 
+/** Identifies an endpoint by its pod's UID, or else by its addresses. */
 function endpointKey({ targetRef, addresses }: Endpoint): string {
   return targetRef?.uid ?? addresses.join(',');
 }
