@@ -177,19 +177,10 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
     for (const [work, load] of Object.entries(otherLoads(bodyFile))) {
       const row = (await sideBySide(native, byHand, Math.min(rounds, 5), load))(work);
       // HAProxy needs a connection for each write; see decision 0010.
-      table.push(
-        name === 'haproxy' && work.startsWith('POST') ? row : { ...row, must: THROUGHPUT },
-      );
+      table.push(name === 'haproxy' && work.startsWith('POST') ? row : { ...row, must: THROUGHPUT });
     }
     table.push(await rate('GET, against a minimal configuration', native, minimal));
-    table.push(
-      await rate(
-        'GET in HTTP/2, against a minimal configuration',
-        native,
-        minimal,
-        inHttp2(),
-      ),
-    );
+    table.push(await rate('GET in HTTP/2, against a minimal configuration', native, minimal, inHttp2()));
     table.push(await rate("GET, with naru's access log", logging));
     table.push(await rate('GET, with the built-in proxy alone', builtIn));
     const { server, client } = await startApi(stack, backend, INGRESSES);

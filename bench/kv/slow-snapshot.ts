@@ -98,7 +98,7 @@ export async function measureSlowSnapshot({ rounds }: Effort): Promise<readonly 
   const figures = await compareSides(rounds, async (side) => await snapshotOnSlowDisk(stores[side]));
   const { slowestMs = none, p99Ms = none, writtenMiB = none } = figures;
   return [
-    { work, unit: 'ms', ...slowestMs, must: { kind: 'at most', ratio: 3 } },
+    { work, unit: 'ms', ...slowestMs, must: { kind: 'at most', ratio: 1 } },
     { work: '  latency p99', unit: 'ms', ...p99Ms },
     { work: '  written to the device meanwhile', unit: 'MiB', ...writtenMiB },
   ];

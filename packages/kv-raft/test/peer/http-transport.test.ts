@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { isDeepStrictEqual } from 'node:util';
 import { Registry } from 'prom-client';
 import t from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
@@ -11,6 +12,7 @@ import { emptyReport } from '../../src/peer/discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
 import { registerPeerMetrics } from '../../src/peer/peer-metrics.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
+import type { Message } from '../../src/raft/message.ts';
 import { KEEPALIVE_INTERVAL_MS } from '../../src/peer/peer-protocol.ts';
 
 const handlers = {
@@ -142,3 +144,25 @@ for (const order of ['before', 'after'])
     await lagging.sendSnapshot({ type: 'MsgSnap', ...header, snapshot }, content, { signal });
     t.same(received, ['MsgTimeoutNow', 'snapshot']);
   });
+
+await t.test('large entries arrive intact, whether or not earlier ones have been written', async (t) => {
+  const common = { logger: silentLogger(), clock: systemClock, random: new SeededRandom(1).next };
+  const [from, to] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+  await using sender = new HttpTransport({ ...common, listenUrls: [from], ids: { memberId: 1n, clusterId: 9n } });
+  await using receiver = new HttpTransport({ ...common, listenUrls: [to], ids: { memberId: 2n, clusterId: 9n } });
+  const [sent, received]: [Message[], Message[]] = [[], []];
+  await receiver.start({ ...handlers, messages: (messages) => void received.push(...messages) });
+  await sender.start(handlers);
+  receiver.setPeers([{ id: 1n, peerUrls: [from] }]);
+  sender.setPeers([{ id: 2n, peerUrls: [to] }]);
+  await eventually(() => sender.activeSince(2n) !== undefined);
+  for (const sizes of [[300_000], [100_000, 900_000, 100, 200_000], [2_000_000, 70_000, 70_000]]) {
+    for (const size of sizes) {
+      const proposals = [{ type: 'normal', data: Buffer.alloc(size, sent.length) }] as const;
+      sent.push({ type: 'MsgProp', from: 1n, to: 2n, term: 1, context: sent.length, proposals });
+      sender.send(sent.slice(-1));
+    }
+    await eventually(() => received.length === sent.length);
+  }
+  t.ok(isDeepStrictEqual(received, sent));
+});
