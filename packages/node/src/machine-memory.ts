@@ -11,6 +11,7 @@ type Read = (path: string) => string;
 
 /** The contents of these files in the cgroup, then in each ancestor. A container may see its own cgroup as the root. */
 function readCgroups(names: readonly string[], read: Read): readonly string[] {
+  if (process.platform !== 'linux') return [];
   const lines = read('/proc/self/cgroup')
     .split('\n')
     .map((line) => line.split(':'));
