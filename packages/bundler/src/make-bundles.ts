@@ -43,6 +43,9 @@ const asFunction = {
   ),
 } as const satisfies BuildOptions;
 
+/** Comments and indentation would add a tenth to the package. Names stay, for stack traces. */
+const minified = { minifyWhitespace: true, minifySyntax: true, lineLimit: 120 } as const satisfies BuildOptions;
+
 /** The programs that have a runner of their own. */
 const runners: Readonly<Record<string, string>> = { naru: 'run-cli-bundle', [clusterWorker.out]: 'run-worker-bundle' };
 
@@ -93,10 +96,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         ...asFunction,
         entryPoints: programs.map((each) => ({ ...each, out: join('internal', each.out) })),
         outExtension: { '.js': '.cjs' },
-        // Comments and indentation would add a tenth to the package. Names stay, for stack traces.
-        minifyWhitespace: true,
-        minifySyntax: true,
-        lineLimit: 120,
+        ...minified,
         define: { ...define, ...asFunction.define },
       },
       {
@@ -119,6 +119,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       },
       {
         ...common,
+        ...minified,
         entryPoints: libraries,
         outExtension: { '.js': '.cjs' },
         format: 'cjs',
