@@ -44,7 +44,7 @@ const asFunction = {
 } as const satisfies BuildOptions;
 
 /** Comments and indentation would add a tenth to the package. Names stay, for stack traces. */
-const minified = { minifyWhitespace: true, minifySyntax: true, lineLimit: 120 } as const satisfies BuildOptions;
+const minified = { minifyWhitespace: true, minifySyntax: true, lineLimit: 200 } as const satisfies BuildOptions;
 
 /** The programs that have a runner of their own. */
 const runners: Readonly<Record<string, string>> = { naru: 'run-cli-bundle', [clusterWorker.out]: 'run-worker-bundle' };
