@@ -1,4 +1,4 @@
 // With `export *`, a named import of a package without its build would fail before library.cjs can say why.
 import library from './library.cjs';
 
-export const { ClusterError, defaultOptions, describeCluster, startCluster } = library;
+export const { ClusterError, startCluster } = library;

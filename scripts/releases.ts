@@ -1,4 +1,4 @@
-// The releases whose interface and data stay supported. Tests and benchmarks name them by version.
+// The releases whose data stays supported. Tests and benchmarks name them by version.
 
 /**
  * Oldest first. Three builds print the version 0.1.0, and are numbered here. The data format rises when a release stores something

@@ -1,7 +1,6 @@
 // The public interface of a checkout. `node public-interface.ts ROOT` prints it as JSON.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { globSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { FastifyInstance } from 'fastify';
 import type * as Client from '@naru/client';
@@ -12,7 +11,7 @@ import type * as Testkit from '@naru/testkit';
 type NamesByOwner = Readonly<Record<string, readonly string[]>>;
 
 export interface PublicInterface {
-  /** Run-time exports by import specifier. */
+  /** The run-time exports of the `naru` module. The workspace packages are internal. */
   readonly exports: NamesByOwner;
   /** `--name type` by component or `naru COMMAND`. Every command has an entry. */
   readonly flags: NamesByOwner;
@@ -22,27 +21,10 @@ export interface PublicInterface {
   readonly startCluster: NamesByOwner;
 }
 
-interface Manifest {
-  readonly name: string;
-  readonly exports: string | Readonly<Record<string, string>>;
-}
-
-async function exportsOf(root: string): Promise<NamesByOwner> {
-  const names: Record<string, string[]> = {};
-  for (const dir of await readdir(join(root, 'packages'))) {
-    const path = join(root, 'packages', dir);
-    const { name, exports } = JSON.parse(await readFile(join(path, 'package.json'), 'utf8')) as Manifest;
-    for (const [subpath, file] of Object.entries(typeof exports === 'string' ? { '.': exports } : exports))
-      names[name + subpath.slice(1)] = Object.keys((await import(join(path, file))) as object);
-  }
-  return names;
-}
-
 /** Reads the pages that test/docs/flags.test.ts keeps equal to every `--help`. */
 async function flagsOf(root: string): Promise<NamesByOwner> {
   const flags: Record<string, string[]> = {};
-  // The releases up to 0.1.0-3 keep them directly in docs.
-  for (const page of globSync('docs/**/{flags,cli}.md', { cwd: root }))
+  for (const page of ['docs/reference/flags.md', 'docs/reference/cli.md'])
     for (const section of (await readFile(join(root, page), 'utf8')).split(/^## /mu)) {
       const [heading = ''] = section.split('\n', 1);
       if (/^[a-z]/u.test(heading)) flags[heading] = section.match(/(?<=^ {2})--\S+ \w+$/gmu) ?? [];
@@ -123,16 +105,12 @@ async function startClusterOf(root: string): Promise<NamesByOwner> {
 
 export async function publicInterfaceOf(root: string): Promise<PublicInterface> {
   return {
-    exports: await exportsOf(root),
+    exports: { '@naru/naru': Object.keys(await load<typeof Naru>(root, 'naru')) },
     flags: await flagsOf(root),
     routes: await routesOf(root),
     startCluster: await startClusterOf(root),
   };
 }
 
-if (process.argv[1] === import.meta.filename) {
-  const { exports, ...rest } = await publicInterfaceOf(process.argv[2] ?? '.');
-  // The workspace packages are internal. Only the records up to 0.2.0 include them, and those stay as they are.
-  const released = { '@naru/naru': exports['@naru/naru'] };
-  process.stdout.write(`${JSON.stringify({ exports: released, ...rest }, undefined, 2)}\n`);
-}
+if (process.argv[1] === import.meta.filename)
+  process.stdout.write(`${JSON.stringify(await publicInterfaceOf(process.argv[2] ?? '.'), undefined, 2)}\n`);

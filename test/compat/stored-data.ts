@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { Test } from '@naru/testkit/tap';
 import { loadKubeconfig } from '@naru/client';
-import { eventually, ProcessCluster, reservePortBase, runProgram } from '@naru/testkit';
+import { eventually, ProcessCluster, reservePortBase } from '@naru/testkit';
 import { protobufRoundTrip } from '../../packages/apiserver/test/protobuf-round-trip.ts';
 import { LOOPBACK_BLOCKS } from '../../packages/naru/src/spec/placement.ts';
 import { PORTS_PER_CLUSTER } from '../../packages/naru/src/spec/ports.ts';
@@ -69,15 +69,6 @@ export async function testStoredData(t: Test, which: 'ends' | 'between'): Promis
     await t.test(`a cluster starts from the data directory of ${version}`, async (t) => {
       await using cluster = await startFrom(`${version}.tar.gz`);
       await checkObjects(t, cluster);
-      const client = await runProgram(process.execPath, [
-        join(import.meta.dirname, '0.1.0-1-client.ts'),
-        cluster.kubeconfig,
-      ]);
-      t.equal(
-        client.stdout,
-        'waiting\nlanded\ngone\nstopped\nnot found: true\n',
-        'a client written for the first release works',
-      );
     });
 
   for (const version of chosenWith('-backup.tar.gz'))

@@ -1,13 +1,14 @@
 // The bundled ingress on the process runtime: its published addresses, with or without the right to bind low ports, and its restarts.
 import { setTimeout as delay } from 'node:timers/promises';
 import t from '@naru/testkit/tap';
-import { defaultOptions, describeCluster } from '@naru/naru';
 import { lowestBindablePort } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 import { backendTlsPolicies } from '../../packages/ingress/src/plan/gateway/objects.ts';
 import { apiVersion, definitionOf, gatewayResources } from '../../packages/ingress/test/gateway-fixtures.ts';
+import { defaultOptions } from '../../packages/naru/src/spec/options.ts';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
+import { describeCluster } from '../../packages/naru/src/spec/topology.ts';
 import {
   answersHello,
   apply,

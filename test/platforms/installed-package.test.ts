@@ -33,9 +33,9 @@ await t.test('the git URL, installed into a project, runs a cluster and has type
   await testFirstSteps(t, installation, await installation.up(['--compact', '--nodes=1']));
 
   await installation.write({
-    'port.ts': `import { defaultOptions, describeCluster, type Topology } from 'naru';
-const { server }: Topology = describeCluster({ ...defaultOptions, dataDir: '/data' });
-export const port: number = server;
+    'port.ts': `import { startCluster, type Cluster } from 'naru';
+const { kubeconfigPath }: Cluster = await startCluster();
+export const port: number = kubeconfigPath;
 `,
   });
   const tsc = join(root, 'node_modules', '.bin', 'tsc');

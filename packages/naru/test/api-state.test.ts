@@ -3,7 +3,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from '@naru/testkit/tap';
 import { describeUnreadyServers } from '../src/backends/operations/api-state.ts';
-import { defaultOptions, describeCluster } from '../src/index.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { describeCluster } from '../src/spec/topology.ts';
 import { portOffsets } from '../src/spec/ports.ts';
 
 await t.test('naru status names a running API server that fails the readiness check on its own port', async (t) => {

@@ -26,10 +26,9 @@ import {
 } from '@naru/embedded/cluster-defaults';
 import { isDisabled } from './addons.ts';
 import { specOf } from './cluster-spec.ts';
-import { primaryOf, resolvConfOf, type ContainerNetwork } from './container-network.ts';
+import { primaryOf, resolvConfOf } from './container-network.ts';
 import { files } from './data-dir-layout.ts';
 import { HOST_NAME, hostTargets } from './host-name.ts';
-import type { LocalHostNode } from './host-node.ts';
 import { withDirectories } from './node-directories.ts';
 import { containerNodeFlags, hostNodeSettings, nodeProcesses, type RuntimeSettings } from './node-processes.ts';
 import { passedSettings } from './option-rows.ts';
@@ -60,9 +59,6 @@ interface StoreEndpoints {
 
 export interface Topology extends Placement, StoreEndpoints {
   readonly processes: readonly ProcessSpec[];
-  /** Released fields that `nodes` replaces. */
-  readonly containers: ContainerNetwork | undefined;
-  readonly hostNode?: LocalHostNode | undefined;
 }
 
 export const nodeLabels = (i: number): readonly string[] =>
@@ -101,8 +97,6 @@ export function describePlacement(placement: Placement): Topology {
   const hasTraffic = hasNodes && nodes.kind !== 'hollow';
   return {
     ...base,
-    containers: nodes.kind === 'containerd' ? nodes.network : undefined,
-    ...(nodes.kind === 'host' ? { hostNode: nodes.node as LocalHostNode } : {}),
     processes: [
       ...members.map((member) => kvProcess(base, member)),
       ...Array.from({ length: options.apiservers }, (_, i) => apiserverProcess(base, i + 1)),
