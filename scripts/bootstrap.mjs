@@ -4,16 +4,7 @@
 //   node scripts/bootstrap.mjs FILE.ts [ARGUMENT…]
 
 import { createHash } from 'node:crypto';
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { outdatedNode } from '../bin/requirements.cjs';
@@ -25,9 +16,6 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const GENERATOR = 'scripts/generate.ts';
 const CLI = 'packages/naru/src/main.ts';
 
-/** Where releases up to 0.2.0 installed Node. Their supervisors and systemd units use this path until `naru upgrade`. */
-const formerNode = join(root, 'node_modules', `node-linux-${process.arch}`, 'bin', 'node');
-
 /** Why this Node cannot run `file`, or undefined if it can. */
 function whyUnsuitable(file) {
   const own = `Node ${process.versions.node}`;
@@ -35,8 +23,7 @@ function whyUnsuitable(file) {
     [GENERATOR, 'scripts/bundle.ts'].includes(file) || (file === CLI && process.env.NARU_FROM_SOURCE !== '1');
   if (buildsOrRunsBundles ? outdatedNode() !== undefined : parseInt(process.versions.node) < NODE_MAJOR)
     return `${own} is too old for this command`;
-  if (!process.features.typescript) return `this ${own} has no TypeScript support`;
-  return process.execPath === formerNode ? `this ${own} belongs to an earlier release` : undefined;
+  return process.features.typescript ? undefined : `this ${own} has no TypeScript support`;
 }
 
 function digestOf(...files) {
@@ -59,22 +46,13 @@ function isInstalled() {
   });
 }
 
-async function install(node) {
+async function install() {
   say('installing dependencies (npm ci)…');
-  const hadFormerNode = existsSync(formerNode);
   // Without scripts: `prepare` makes the package, which nobody asked for.
   const options = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
   // These override the settings that an enclosing npm command passes on.
   const overrides = ['--include=dev', '--no-dry-run', '--no-global'];
-  const keepFormerNode = () => {
-    if (!hadFormerNode || existsSync(formerNode)) return;
-    mkdirSync(dirname(formerNode), { recursive: true });
-    symlinkSync(node, formerNode);
-  };
-  process.once('exit', keepFormerNode);
   await runStep('npm', ['ci', ...options, ...overrides], { cwd: root });
-  process.off('exit', keepFormerNode);
-  keepFormerNode();
 }
 
 /** Adds `file` and all that it imports by relative path, other than types, to `found`. */
@@ -136,12 +114,7 @@ async function runCli(node, args) {
 
 /** @returns the exit status; undefined if the file runs in this process */
 async function prepareAndRun(file, args) {
-  const { npm_node_execpath: npmNode = formerNode, npm_command: command, npm_lifecycle_event: event } = process.env;
-  if (process.execPath === formerNode && npmNode !== formerNode) {
-    // npm puts this link on the PATH, where it hides the user's Node.
-    rmSync(join(root, 'node_modules', '.bin', 'node'), { force: true });
-    return await run(npmNode, process.argv.slice(1));
-  }
+  const { npm_command: command, npm_lifecycle_event: event } = process.env;
   const reason = whyUnsuitable(file);
   const node = reason === undefined ? process.execPath : fetchedNode(root);
   // `npx naru` first runs `prepare` with its output hidden. The user must see where a download comes from.
@@ -153,7 +126,7 @@ async function prepareAndRun(file, args) {
       await fetchNode(root);
     },
   );
-  await ensure(isInstalled, async () => await install(node));
+  await ensure(isInstalled, install);
   if (file !== GENERATOR) await ensure(isGenerated, async () => await generate(node));
   if (file === CLI) return await runCli(node, args);
   // The tools in node_modules/.bin find Node on the PATH.

@@ -55,8 +55,7 @@ await t.test('concurrent pods share one table, and run one nft at a time', async
   t.equal(readFileSync('/run/calls', 'utf8'), '()'.repeat(40), 'every call succeeded, even a repeated deletion');
 });
 
-await t.test('no table is left behind, including one that release 0.2.0 created', async (t) => {
-  nft('add table netdev naru-pod-0123456789ab');
+await t.test('no table is left behind', async (t) => {
   await cni('DEL', '0123456789abcdef');
   await removeSourceAddressFilter();
   t.equal(nft('list tables'), '');

@@ -7,7 +7,6 @@ import { runProgram, type Result } from '@naru/testkit';
 import t, { containing, type Test } from '@naru/testkit/tap';
 import manifest from '../../package.json' with { type: 'json' };
 import { ensureConda, onPath } from '../../scripts/programs.ts';
-import { copyNode } from '../e2e/node-copy.ts';
 import { env } from '../e2e/tarball.ts';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -113,14 +112,4 @@ await t.test('if micromamba fails and the npm copy has another hash, nothing is 
     stderr: /micromamba create failed[^]*does not match its pinned hash\n.*install Node 24 or later/u,
   });
   t.strictSame(await readdir(join(dir, '.cache', 'node-24')), []);
-});
-
-await t.test("an earlier release's Node is no longer used, but its path survives npm ci", async (t) => {
-  const { dir, run } = await checkoutWith(t, node22);
-  const former = join(dir, 'node_modules', `node-linux-${process.arch}`);
-  await copyNode(former);
-  await mkdir(join(dir, 'node_modules', '.bin'));
-  await symlink(join(former, 'bin', 'node'), join(dir, 'node_modules', '.bin', 'node'));
-  t.match(await run('npm start -s'), { stderr: containing('npm ci'), stdout: `${await realpath(node22)}\n` });
-  t.equal(await realpath(join(former, 'bin', 'node')), await realpath(node22));
 });

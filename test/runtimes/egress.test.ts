@@ -181,7 +181,7 @@ const runPod = async (): Promise<void> => {
 await t.test('a copy of the data directory leaves the running cluster alone', async (t) => {
   await runPod();
   await useCopy(t);
-  // Earlier releases did not record the owner.
+  // Without the record, the running processes identify the owner.
   const record = join(network.runFolder, 'owner.json');
   await rename(record, `${record}.hidden`);
   await useCopy(t);
@@ -204,10 +204,6 @@ await t.test('a cluster that was killed is reset from its moved directory, and n
   await eventually(
     async () => !(await footprint()).includes(String(processes.findLast(({ role }) => role === 'kubelet')?.pid)),
   );
-  await useCopy(t);
-  // As an earlier release leaves it: no record of the owner, and an unmarked route to another machine's pods.
-  await rm(join(network.runFolder, 'owner.json'));
-  await onMachine(`route add ${inPodRange(7)} via ${world}`);
   await useCopy(t);
   await rename(dataDir, moved);
 

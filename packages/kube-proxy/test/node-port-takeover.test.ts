@@ -47,10 +47,10 @@ async function proxy(
 }
 
 await t.test('a NodePort is shared with the successor of its kube-proxy, and with no other', async (t) => {
-  const { server, port } = await listen('earlier release');
+  const { server, port } = await listen('unused');
   const answers = async (name: string): Promise<boolean> => (await text(connect(port, address))) === name;
-  await using _first = await proxy('first', port, { isInherited: await portsOf(process.pid) });
-  server.close();
+  await once(server.close(), 'close');
+  await using _first = await proxy('first', port);
   await eventually(async () => await answers('first'));
   await using _second = await proxy('second', port, { isInherited: await portsOf(process.pid) });
   for (const name of ['second', 'first']) await eventually(async () => await answers(name));

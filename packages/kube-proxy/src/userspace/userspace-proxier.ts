@@ -13,8 +13,6 @@ const DRAIN_TIMEOUT_MS = 5000;
 const DRAIN_POLL_MS = 20;
 /** Bind retries start fast, because the previous kube-proxy may be about to release the port. */
 const RETRY = { baseMs: 50, factor: 1.25, maxMs: 30_000 } as const;
-/** A predecessor from an earlier release does not share its NodePorts, so they are polled until it releases them, for 30 s. */
-const TAKEOVER = { delayMs: 5, attempts: 6000 } as const;
 /** Consecutive bind failures (about 3 s) after which the failure is reported. */
 const FAILURES_BEFORE_REPORT = 12;
 
@@ -53,8 +51,8 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
   readonly #keysByOwner = new Map<string, ReadonlySet<string>>();
   /** Sockets that have stopped listening but still serve established connections. */
   readonly #draining = new Set<ServiceSocket>();
-  /** The bind attempts so far for each inherited NodePort. Only the first listener on a port inherits it. */
-  readonly #takeovers = new Map<string, number>();
+  /** The inherited NodePorts that have been bound. Only the first listener on a port inherits it. */
+  readonly #takenOver = new Set<string>();
   #stopped = false;
 
   constructor(options: UserspaceProxierOptions) {
@@ -138,15 +136,14 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     socket.update(plan);
     listener.socket = socket;
     const { address, port } = plan;
-    const attempts = this.#takeovers.get(plan.key) ?? 0;
-    const isTakeover = attempts < TAKEOVER.attempts && this.#options.isInherited?.(plan) === true;
+    const isTakeover = !this.#takenOver.has(plan.key) && this.#options.isInherited?.(plan) === true;
     const listen = async (): Promise<void> => {
       if (plan.kind === 'nodePort' && !isTakeover) await requireFree(plan);
       if (listener.socket === socket) await socket.listen({ address, port, reusePort: true });
     };
     const bound = listen().then(
       () => {
-        if (isTakeover) this.#takeovers.set(plan.key, TAKEOVER.attempts);
+        if (isTakeover) this.#takenOver.add(plan.key);
         listener.failures = 0;
         // The listener was closed while the bind was in progress, so release the address.
         if (listener.socket !== socket) socket.close();
@@ -161,8 +158,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
         if (listener.socket !== socket) return;
         listener.socket = undefined;
         if (error.code === 'EADDRNOTAVAIL' && this.#options.isAnnounced?.(address) === true) return;
-        if (isTakeover) this.#takeovers.set(plan.key, attempts + 1);
-        this.#retry(listener, isTakeover ? TAKEOVER.delayMs : this.#failed(listener, error));
+        this.#retry(listener, this.#failed(listener, error));
       },
     );
     listener.binding = bound.then(this.#options.onBind);

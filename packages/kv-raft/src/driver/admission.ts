@@ -77,9 +77,7 @@ export class Admission {
       ? undefined
       : this.#bootstrap(ids, founderIds, ofCluster, nowMs);
     if (verdict?.type === 'bootstrap') return verdict;
-    // Peers on older releases never confirm that a cluster is new, so an initial member joins them instead of bootstrapping.
-    if (verdict === undefined || ofCluster.some(({ phase }) => phase === 'unknown'))
-      return this.#join(ofCluster, (cluster) => founderIn(cluster, ids));
+    if (verdict === undefined) return this.#join(ofCluster, (cluster) => founderIn(cluster, ids));
     if (ofCluster.length === reports.length) return verdict;
     return {
       type: 'wait',
@@ -118,9 +116,9 @@ export class Admission {
     // The member may have acknowledged entries just before it lost its log, with no peer remembering that. It can vote safely
     // once a majority of the voters, not counting itself, has those entries.
     const target = (this.#target ??= witnesses
-      .map(({ lastEntry }) => lastEntry ?? { term: 0, index: 0 })
+      .map(({ lastEntry }) => lastEntry)
       .reduce((a, b) => (isAtLeast(a, b) ? a : b)));
-    const caughtUp = witnesses.filter(({ lastEntry }) => lastEntry === undefined || isAtLeast(lastEntry, target));
+    const caughtUp = witnesses.filter(({ lastEntry }) => isAtLeast(lastEntry, target));
     if (caughtUp.length >= majority(voters.length)) return { type: 'join', ids };
     return { type: 'wait', reason: `a majority of the members must catch up to index ${target.index}` };
   }
@@ -137,7 +135,6 @@ function witnessesOf(reports: readonly PeerReport[]): readonly PeerReport[] {
   const groups = [...Map.groupBy(settled, configurationKey).values()].filter((group) =>
     group.every((report) => group.length >= votersOf(report).length / 2),
   );
-  // Peers on older releases do not report pending changes, so two groups of them can briefly disagree.
   return groups.length === 1 ? groups.flat() : [];
 }
 

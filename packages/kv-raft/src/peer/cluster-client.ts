@@ -2,40 +2,23 @@ import type { IncomingMessage } from 'node:http';
 import { clientTlsOptions, http, https, startTimeout, type DynamicTls } from '@naru/component';
 import { EtcdError, grpcCodes } from '@naru/etcd';
 import type { PeerReport } from './discovery.ts';
-import { CLUSTER_HEADER, HASH_PATH, MEMBERS_PATH, REPORT_PATH } from './peer-protocol.ts';
-import { decodeId, decodeMembers, decodeReport } from './report-codec.ts';
+import { HASH_PATH, REPORT_PATH } from './peer-protocol.ts';
+import { decodeReport } from './report-codec.ts';
 
 const FETCH_TIMEOUT_MS = 2000;
 /** Hashing gigabytes of data takes seconds. */
 const HASH_TIMEOUT_MS = 60_000;
 const RESPONSE_BYTES_MAX = 1 << 20;
 
-/**
- * Fetches a peer's report. For a peer on an older release, the report is derived from its member list.
- * @throws Error if the peer returns neither
- */
+/** @throws Error if the peer returns no report */
 export async function fetchReport(
   peerUrl: string,
   tls: DynamicTls,
   { signal }: { readonly signal: AbortSignal },
 ): Promise<PeerReport> {
-  const limits = { timeoutMs: FETCH_TIMEOUT_MS, signal };
-  const report = await get(new URL(REPORT_PATH, peerUrl), tls, limits);
-  if (report.status === 200) return decodeReport(report.body);
-  if (report.status !== 404) throw new Error(`peer returned HTTP ${report.status}`);
-  const { status, headers, body } = await get(new URL(MEMBERS_PATH, peerUrl), tls, limits);
+  const { status, body } = await get(new URL(REPORT_PATH, peerUrl), tls, { timeoutMs: FETCH_TIMEOUT_MS, signal });
   if (status !== 200) throw new Error(`peer returned HTTP ${status}`);
-  const members = decodeMembers(body);
-  const participants = members.filter(({ name }) => name !== '').map(({ id }) => id);
-  return {
-    clusterId: decodeId(headers[CLUSTER_HEADER]),
-    memberId: members.find(({ peerUrls }) => peerUrls.includes(peerUrl))?.id ?? 0n,
-    phase: participants.length > 0 ? 'running' : 'unknown',
-    members,
-    participants,
-    isReconfiguring: false,
-    lastEntry: undefined,
-  };
+  return decodeReport(body);
 }
 
 /** A peer's response to a hash request. The hash is valid only for these revisions; see KeySpaceHash. */
@@ -69,11 +52,7 @@ function get(
   url: URL,
   tls: DynamicTls,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal },
-): Promise<{
-  readonly status: number | undefined;
-  readonly headers: IncomingMessage['headers'];
-  readonly body: string;
-}> {
+): Promise<{ readonly status: number | undefined; readonly body: string }> {
   return new Promise((resolve, reject) => {
     const options = { agent: false, ...(signal === undefined ? {} : { signal }) } as const;
     const onResponse = (response: IncomingMessage): void => {
@@ -85,10 +64,7 @@ function get(
         length += part.length;
         if (length > RESPONSE_BYTES_MAX) response.destroy(new Error('peer response is too large'));
       });
-      response.on('end', () => {
-        const { statusCode: status, headers } = response;
-        resolve({ status, headers, body: Buffer.concat(parts).toString() });
-      });
+      response.on('end', () => resolve({ status: response.statusCode, body: Buffer.concat(parts).toString() }));
     };
     const request =
       url.protocol === 'https:'

@@ -15,17 +15,14 @@ export interface LogPosition {
 /** The state that a peer reports to a member that starts without a log, or whose disk is full. */
 export interface PeerReport extends RemoteCluster {
   readonly memberId: bigint;
-  /**
-   * `new`: the peer has no log, or has only the bootstrap entries and has seen no election. `unknown`: the peer runs an older
-   * release and shows no history, possibly because it lags.
-   */
-  readonly phase: 'new' | 'running' | 'unknown';
+  /** `new`: the peer has no log, or has only the bootstrap entries and has seen no election. */
+  readonly phase: 'new' | 'running';
   /** IDs of the members that the peer knows have participated in the cluster. */
   readonly participants: readonly bigint[];
   /** Whether the peer's log holds a membership change that `members` does not show yet. */
   readonly isReconfiguring: boolean;
-  /** The last entry on the peer's disk. Older releases do not report it. */
-  readonly lastEntry: LogPosition | undefined;
+  /** The last entry on the peer's disk. */
+  readonly lastEntry: LogPosition;
   /** Whether the peer's disk has little room for writes. Default false. */
   readonly isDiskLow?: boolean;
 }

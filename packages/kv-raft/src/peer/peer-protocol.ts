@@ -6,8 +6,8 @@
  *   POST /raft/snapshot    request:  frame (a MsgSnap), then the snapshot's bytes
  *                          response: 204 when the snapshot is on the receiver's disk
  *
- *   GET /members           response: the members as JSON, and the cluster ID as a header; for joining members
- *   GET /members/report    response: a PeerReport as JSON, for a member without a log. Older releases return 404. A member
+ *   GET /members           response: the members as JSON, and the cluster ID as a header
+ *   GET /members/report    response: a PeerReport as JSON, for a member without a log. A member
  *                          that waits to bootstrap serves only this route, and returns 503 on the others
  *   GET /members/hashkv?revision=R    response: the hash of the keys at R as JSON; 400 with etcd's error otherwise
  *

@@ -36,11 +36,6 @@ function membersJson(members: readonly MemberInfo[]): readonly object[] {
   }));
 }
 
-/** @throws Error when `text` is not a member list */
-export function decodeMembers(text: string): readonly MemberInfo[] {
-  return listOf(JSON.parse(text)).map(memberOf);
-}
-
 /** @throws Error when `text` is not a report */
 export function decodeReport(text: string): PeerReport {
   const json = fieldsOf(JSON.parse(text));
@@ -62,7 +57,7 @@ export function decodeReport(text: string): PeerReport {
 }
 
 /** @throws TypeError when `value` is not a hexadecimal ID */
-export function decodeId(value: unknown): bigint {
+function decodeId(value: unknown): bigint {
   if (typeof value !== 'string' || !/^[0-9a-f]{1,16}$/u.test(value)) throw new TypeError('not an ID');
   return BigInt(`0x${value}`);
 }

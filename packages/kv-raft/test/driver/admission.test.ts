@@ -30,8 +30,6 @@ const running = (id: number, fields: Partial<PeerReport> = {}): PeerReport => ({
   lastEntry: { term: 2, index: 10 },
   ...fields,
 });
-const released = (id: number, fields: Partial<PeerReport> = {}): PeerReport =>
-  running(id, { lastEntry: undefined, ...fields });
 
 /** The verdict when the same reports have come for a while. */
 function outcome(applicant: Applicant, reports: readonly PeerReport[]): string {
@@ -69,10 +67,6 @@ await t.test('a member without a log starts only when its peers show that it is 
     ['it is the second voter and was seen', joiner(2), [running(2, { ...two, ...seen })], 'refuse'],
     ['it is the fourth voter and one is down', joiner(4), [running(2, four), running(3, four)], 'join'],
     ['two of five answer', joiner(5), [running(2, five), running(3, five)], 'wait'],
-    ['a peer of an older release shows no history', founder(), [released(2, { phase: 'unknown' })], 'wait'],
-    ['a peer of an older release has seen it', founder(), [released(2, seen)], 'refuse'],
-    ['peers of an older release have not seen it', founder(), [released(2), released(3)], 'join'],
-    ['it founds with an older release', founder(), [empty(2), released(3, { phase: 'unknown' })], 'bootstrap'],
   ];
   for (const [name, applicant, reports, expected] of cases)
     t.equal(outcome(applicant, reports), expected, `${applicant.state}: ${name}`);

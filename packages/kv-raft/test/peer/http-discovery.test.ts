@@ -24,13 +24,9 @@ const membersWith = (name: string): string =>
     { id: 'b', name: '', peerURLs: [url], clientURLs: [], isLearner: false },
   ]);
 
-await t.test('the report of an older release is derived from its member list, and is never "new"', async (t) => {
+await t.test('a member list is no substitute for a report', async (t) => {
   bodies = { '/members': membersWith('other') };
-  const report = await discovery.fetchReport([url], options);
-  t.match(report, { clusterId: 0xffn, memberId: 0xbn, phase: 'running' });
-  t.same(report?.participants, [0xan]);
-  bodies = { '/members': membersWith('') };
-  t.equal((await discovery.fetchReport([url], options))?.phase, 'unknown');
+  t.equal(await discovery.fetchReport([url], options), undefined);
 });
 
 await t.test('a malformed report counts as no answer', async (t) => {

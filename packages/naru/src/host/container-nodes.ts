@@ -12,8 +12,7 @@ import { containerdImages } from './containerd/containerd-images.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
 import { setUpHost } from './host-keeper.ts';
 import type { ImageStore } from './images/image-store.ts';
-import { claimedRanges, claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
-import { serviceRanges } from './network/addresses.ts';
+import { claimedRanges, claimMachine, refuseOtherOwner } from './machine-claim.ts';
 import { relayDns } from './network/dns-relay.ts';
 import { setSysctl } from './network/kernel-settings.ts';
 import {
@@ -23,7 +22,6 @@ import {
   removeNetwork,
   type ExternalAccess,
 } from './network/machine-network.ts';
-import { markRoutes } from './network/unmarked-routes.ts';
 import { keepHost, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
 import { relayLoopback } from './registries/loopback-relay.ts';
 import { loopbackPorts } from './registries/registry-hosts.ts';
@@ -38,13 +36,8 @@ export const imageStoresOf = ({ nodes }: ContainerNetwork, root = ''): readonly 
 export function containerNodesHost({ network, options }: ContainerNodes, { env, print }: HostContext): NodeHost {
   const { dataDir, portBase, listen, rootless, cni, registries = {} } = options;
   const claimant = { runDir: network.runFolder, dataDir, ranges: rangesOf(options) };
-  const markRoutesOfEarlierRelease = async (): Promise<void> => {
-    if (isFromEarlierRelease(network.runFolder))
-      await markRoutes({ localCidrs: serviceRanges(network), podCidr: network.podCidr, address: listen });
-  };
   const removeAll = async (): Promise<void> => {
     await killStrayContainers(network);
-    await markRoutesOfEarlierRelease();
     await removeNetwork(containerNetwork({ ...options, ...claimedRanges(network.runFolder) }), portBase);
     await removeRunDir(claimant, network.cgroup);
   };
@@ -55,7 +48,6 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
     },
     async prepare() {
       const plugins = requireContainers(env, '--runtime containerd');
-      if (ownsMachine(claimant)) await markRoutesOfEarlierRelease();
       await claimMachine(claimant, removeAll);
       await using resources = releasedAtExit(claimant, removeAll);
       // Docker disables IPv6 in a container whose network has none.

@@ -18,20 +18,12 @@ import { restorePodRules } from './containerd/pod-rules.ts';
 import { removeSourceAddressFilter } from './containerd/source-address-filter.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
 import { setUpHost, type HostParts } from './host-keeper.ts';
-import { claimedRanges, claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
-import {
-  addRoutes,
-  readInterface,
-  serviceRanges,
-  serviceRoutes,
-  setUpInterface,
-  withAddressOfFamily,
-} from './network/addresses.ts';
+import { claimedRanges, claimMachine, refuseOtherOwner } from './machine-claim.ts';
+import { addRoutes, readInterface, serviceRoutes, setUpInterface, withAddressOfFamily } from './network/addresses.ts';
 import { addRules, iptablesOf, removeRules, rulesIn, type Rule } from './network/firewall.ts';
 import { enableForwarding, restoreSysctls, setSysctl } from './network/kernel-settings.ts';
 import { describeFirewalls } from './network/other-firewalls.ts';
 import { controlPlanePorts, inputRules } from './network/own-ports.ts';
-import { markRoutes } from './network/unmarked-routes.ts';
 import { keepHost, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
 import { imageStoreOf, prepareHostRuntime } from './remote-runtime/node-resources.ts';
 import { missingAsRoot, missingForHostRuntime } from './requirements.ts';
@@ -120,7 +112,6 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
     async prepare() {
       const plugins = hostRuntime === undefined ? requireContainers(env, wish) : undefined;
       const remove = await remover();
-      if (ownsMachine(claimant)) await markRoutesOfEarlierRelease(node);
       await claimMachine(claimant, remove);
       const parts = hostParts(node);
       await setUpHost(parts);
@@ -146,18 +137,11 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
   };
 }
 
-async function markRoutesOfEarlierRelease(node: HostNode): Promise<void> {
-  const { network, nodeIp } = node.options;
-  if (isFromEarlierRelease(node.runFolder))
-    await markRoutes({ ...network, localCidrs: serviceRanges(network), address: nodeIp });
-}
-
 async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<void> {
   const { bridge, runFolder, cgroup, options } = node;
   const ignore = (): void => undefined;
   const network = { ...options.network, ...claimedRanges(runFolder) };
   await killStrayContainers(node);
-  await markRoutesOfEarlierRelease(node);
   const podCidrs = splitDualStack(network.podCidr);
   for (const { cidr } of listRanges(network)) await removeRoutes(formatCidr(cidr));
   await removeRules(rulesOf(node, network), bridge);

@@ -3,7 +3,7 @@
  * derive from the port base or the node name, which several directories can share. A copied directory has the same files too, so
  * a directory is identified by its inode, which survives a rename.
  */
-import { existsSync, globSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RefusedError } from '../base/errors.ts';
@@ -15,7 +15,7 @@ import { runDirOf } from '../spec/host-node.ts';
 import type { JoinOptions } from '../spec/joined-node.ts';
 import type { AddressRanges, ClusterOptions } from '../spec/options.ts';
 
-/** Stored in the run directory, which is created first and removed last. Earlier releases did not write it. */
+/** Stored in the run directory, which is created first and removed last. */
 const OWNER_FILE = 'owner.json';
 
 export interface Claimant {
@@ -73,7 +73,7 @@ function runDirOfDataDir(dataDir: string): string | undefined {
 }
 
 /**
- * Finds the data directory whose running processes use the run directory. In every release, the data directory is the working
+ * Finds the data directory whose running processes use the run directory. The data directory is the working
  * directory of a supervised process.
  */
 function findRunning(runDir: string): Directory | undefined {
@@ -86,19 +86,6 @@ function findRunning(runDir: string): Directory | undefined {
     // Compare inodes too: a process in a container on this host can have a run directory with the same path.
     if (runDirOfDataDir(cwd) === runDir && idOf(`/proc/${pid}/root${runDir}`) === idOf(runDir))
       return { path: attempt(() => readlinkSync(cwd)) ?? cwd, id: idOf(cwd) };
-  }
-  return undefined;
-}
-
-/**
- * Finds the data directory from the containers left by a killed cluster of an earlier release. Each container's state has a
- * symbolic link into containerd's root directory.
- */
-function findByContainers(runDir: string): Directory | undefined {
-  for (const link of globSync('{,*/}state/io.containerd.runtime.v2.task/*/*/work', { cwd: runDir })) {
-    const target = attempt(() => readlinkSync(join(runDir, link))) ?? '';
-    const [, path] = /^(.*)\/containerd(?:-\d+)?\/root\//u.exec(target) ?? [];
-    if (path !== undefined) return { path, id: idOf(path) };
   }
   return undefined;
 }
@@ -120,8 +107,8 @@ function findOwner({ runDir, dataDir }: Claimant): Owner {
   if (!existsSync(runDir)) return { is: 'absent' };
   const recorded = readRecord(runDir);
   const running = findRunning(runDir);
-  const owner = running ?? recorded ?? findByContainers(runDir);
-  // With no owner, processes or containers, it is safe to take over the resources.
+  const owner = running ?? recorded;
+  // With no owner and no processes, it is safe to take over the resources.
   if (owner === undefined) return { is: 'self', hasMoved: false };
   const { path, id } = owner;
   const isInPlace = id !== undefined && idOf(path) === id;
@@ -138,10 +125,6 @@ export function ownedMachine(claimant: Claimant): boolean {
   const owner = findOwner(claimant);
   return owner.is === 'gone' && owner.path === claimant.dataDir;
 }
-
-/** Whether the host resources were set up by an earlier release, which did not tag its routes. */
-export const isFromEarlierRelease = (runDir: string): boolean =>
-  existsSync(runDir) && !existsSync(join(runDir, OWNER_FILE));
 
 /** The path of the data directory that owns the host resources, if it is another one. */
 export function findOtherOwner(claimant: Claimant): string | undefined {

@@ -1,14 +1,10 @@
 /** Restarts one process and waits for its health, without a gap in the traffic that it carries. */
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
-import { text } from 'node:stream/consumers';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import type { ManagedProcess, Replacement } from './managed-process.ts';
 import { migrateConnections } from './shared-port.ts';
 
 interface ReplaceOptions extends Pick<Replacement, 'timeoutMs' | 'graceMs'> {
   readonly isHealthy: (spec: ProcessSpec, pid?: number) => Promise<boolean>;
-  readonly logFile: string;
   /** False once the process must not be started again. */
   readonly isWanted: () => boolean;
 }
@@ -46,7 +42,7 @@ export async function overlapProcess(managed: ManagedProcess, options: ReplaceOp
 /** @returns why the new process did not become healthy, if so */
 export async function replaceProcess(managed: ManagedProcess, options: ReplaceOptions): Promise<string | undefined> {
   const { spec } = managed;
-  const { logFile, graceMs, isWanted } = options;
+  const { graceMs, isWanted } = options;
   if (managed.isCompact) {
     // The compact process is never adopted, so it already runs this supervisor's version.
     if (isWanted()) managed.start();
@@ -56,13 +52,9 @@ export async function replaceProcess(managed: ManagedProcess, options: ReplaceOp
     });
   }
   if (managed.state === 'running' && carriesTraffic(spec)) {
-    const { size: start } = await stat(logFile).catch(() => ({ size: 0 }));
     const failure = await overlapProcess(managed, options);
     if (failure === undefined) return undefined;
-    // Earlier releases do not share all of their ports, so such a process has to stop first.
-    const output = await text(createReadStream(logFile, { start })).catch(() => '');
-    if (failure === 'timed out' || !/EADDRINUSE|address already in use/u.test(output))
-      return managed.state === 'running' ? `${failure}; the old process keeps running` : failure;
+    return managed.state === 'running' ? `${failure}; the old process keeps running` : failure;
   }
   await managed.stop(graceMs);
   if (!isWanted()) return 'stopped';

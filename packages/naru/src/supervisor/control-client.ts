@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { Client, type Dispatcher } from 'undici';
 import { NotRunningError, RefusedError } from '../base/errors.ts';
 import type { ControlAction, StopMessage } from './control-server.ts';
-import { controlSocketAddress, controlSocketPath, earlierSocketPath } from './control-socket.ts';
+import { controlSocketAddress, controlSocketPath, unlockedSocketPath } from './control-socket.ts';
 import type { Successor } from './handover.ts';
 import type { ClusterStatus } from './supervisor.ts';
 
@@ -31,12 +31,12 @@ export class ControlClient {
     );
   }
 
-  /** See `Readiness.diagnose`. Empty if the supervisor is of an earlier release. */
+  /** See `Readiness.diagnose`. Empty if the request fails. */
   async diagnose(): Promise<readonly string[]> {
     return (await this.#call('GET', '/diagnosis').catch(() => [])) as readonly string[];
   }
 
-  /** See `HostKeeper.faults`. Empty if the supervisor is of an earlier release. */
+  /** See `HostKeeper.faults`. Empty if the request fails. */
   async hostFaults(): Promise<readonly string[]> {
     return (await this.#call('GET', '/host').catch(() => [])) as readonly string[];
   }
@@ -60,7 +60,6 @@ export class ControlClient {
   async stopAndFollow(graceMs: number | undefined, print: (line: string) => void): Promise<readonly string[]> {
     const path = `/stop?follow${graceMs === undefined ? '' : `&graceMs=${Math.ceil(graceMs)}`}`;
     return await this.#request('POST', path, async (body) => {
-      // The supervisor of an earlier release responds immediately with `{}`.
       let errors: readonly string[] = [];
       try {
         for await (const line of createInterface({ input: body })) {
@@ -100,7 +99,7 @@ export class ControlClient {
     const dataDir = this.#dataDir;
     if (statSync(controlSocketPath(dataDir), { throwIfNoEntry: false }) !== undefined)
       return controlSocketAddress(dataDir);
-    const path = earlierSocketPath(dataDir);
+    const path = unlockedSocketPath(dataDir);
     if (path === undefined || !existsSync(path)) throw new NotRunningError(`no cluster is running in ${dataDir}`);
     return { path, [Symbol.dispose]: () => undefined };
   }

@@ -37,8 +37,8 @@ export function controlSocketAddress(dataDir: string): Disposable & { readonly p
   return { path: `/proc/self/fd/${fd}/${NAME}`, [Symbol.dispose]: () => closeSync(fd) };
 }
 
-/** Where the supervisors of releases up to 0.1.0-3 listen if the data directory's path is too long. */
-export function earlierSocketPath(dataDir: string): string | undefined {
+/** Where a supervisor of 0.1.0 listens if the path is too long. It holds no lock, so only this socket prevents a second start. */
+export function unlockedSocketPath(dataDir: string): string | undefined {
   if (!isTooLong(dataDir)) return undefined;
   return join(tmpdir(), `naru-${createHash('sha256').update(dataDir).digest('hex').slice(0, 16)}.sock`);
 }

@@ -41,7 +41,7 @@ async function removeCreated(dataDir: string, first: string): Promise<void> {
 /**
  * Locks the data directory, unless its supervisor runs. A missing directory is created, and removed again if it stays empty. The lock
  * may be disposed more than once.
- * @returns undefined if a supervisor answers, which may be of an earlier release and hold no lock
+ * @returns undefined if a supervisor answers
  * @throws RefusedError if another process keeps the lock
  */
 export async function lockDataDir(dataDir: string, waitMs = WAIT_MS): Promise<AsyncDisposable | undefined> {

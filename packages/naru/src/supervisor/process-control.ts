@@ -112,7 +112,6 @@ export class ProcessControl {
   #replaceOptions({ spec: { name } }: ManagedProcess, timeoutMs: number): Parameters<typeof replaceProcess>[1] {
     return {
       isHealthy: async (spec, pid) => (await this.#probe()?.isHealthy(spec, pid)) === true,
-      logFile: this.#processes.logFile(name),
       isWanted: () => this.#processes.get(name) !== undefined && !this.#processes.signal.aborted,
       timeoutMs,
       graceMs: STOP_GRACE_MS,

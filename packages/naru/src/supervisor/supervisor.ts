@@ -26,7 +26,7 @@ export interface AgreementStatus extends Verdict {
 
 export interface ClusterStatus {
   readonly supervisorPid: number;
-  /** The supervisor's version. Releases without a handover do not report it. */
+  /** The supervisor's version. `naru upgrade` refuses a supervisor that reports none. */
   readonly version?: string;
   /** When the supervisor started or, after a handover, when its successor did. */
   readonly startedAt?: string;

@@ -17,7 +17,6 @@ import { storeMembersOf } from '../../store/cluster-access.ts';
 import { blockersOfRestart, type Voter } from '../../store/replacement-plan.ts';
 import { checkComponentFlags } from '../../supervisor/check-config.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
-import { killSupervisor, serviceOf } from '../../supervisor/earlier-supervisor.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
 import { memoryWarning } from '../../supervisor/memory-use.ts';
 import type { ClusterStatus } from '../../supervisor/supervisor.ts';
@@ -101,24 +100,13 @@ async function requireSuccession({ dataDir, context }: Upgrade, pid: number): Pr
     refuse('the cluster belongs to another user', 'run this command as that user');
 }
 
-async function endEarlierSupervisor(pid: number): Promise<void> {
-  const service = await serviceOf(pid);
-  if (service !== undefined)
-    throw new RefusedError(
-      `cannot upgrade in place: an earlier release runs as ${service}, and systemd would kill the pods with it; ` +
-        'stop and remove that unit, and run `naru service install`',
-    );
-  await killSupervisor(pid);
-}
-
 /** Lets the installed version adopt the processes. @returns the new supervisor's status */
 async function replaceSupervisor(upgrade: Upgrade, before: ClusterStatus | undefined): Promise<ClusterStatus> {
   const { dataDir, start, timeoutMs, client, context } = upgrade;
   const args = [...start, '--adopt', `--data-dir=${dataDir}`];
   const unit = await findUnit(dataDir, context.env);
   let pid: number | undefined;
-  if (before?.version === undefined) {
-    if (before !== undefined) await endEarlierSupervisor(before.supervisorPid);
+  if (before === undefined) {
     if (unit === undefined) {
       ({ pid } = await spawnSupervisor(args, context));
       context.print(`the supervisor now runs in the background; \`${commandLine('down', context)}\` stops it`);
@@ -210,6 +198,10 @@ export async function upgradeMachine(
     if (error instanceof NotRunningError) return undefined;
     throw new RefusedError(`failed to reach the supervisor: ${error.message}`, { cause: error });
   });
+  if (before !== undefined && /^0\.[12]\./u.test(before.version ?? '0.1.0'))
+    throw new RefusedError(
+      `cannot upgrade in place from 0.2.0 or older; run \`${commandLine('down', context)}\` and start it again, which restarts the pods`,
+    );
   // Reading the options here reports a damaged file while the old supervisor still runs.
   const joined = await readJoinOptions(dataDir);
   const topology = joined ? undefined : await savedCluster(dataDir);
@@ -228,7 +220,7 @@ export async function upgradeMachine(
     client,
     context,
   };
-  if (before?.version === undefined) await requireSuccession(upgrade, pid);
+  if (before === undefined) await requireSuccession(upgrade, pid);
   const members = topology?.members.map(({ name }) => name) ?? [];
   const unhealthy = before?.processes.filter(({ state }) => state !== 'running') ?? [];
   // The new version may repair a member that fails by itself, so the check before each restart decides about those.
@@ -251,8 +243,7 @@ export async function upgradeMachine(
     );
   });
   const status = await replaceSupervisor(upgrade, before);
-  const from = before === undefined ? 'an unknown version' : (before.version ?? 'an earlier release');
-  context.print(`upgrading from ${from} to ${status.version}: supervisor restarted`);
+  context.print(`upgrading from ${before?.version ?? 'an unknown version'} to ${status.version}: supervisor restarted`);
   await restartAll(
     upgrade,
     status,

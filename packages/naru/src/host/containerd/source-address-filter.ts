@@ -64,9 +64,7 @@ if [ "$1" = check ]; then
 fi
 # An additional interface belongs to the network of another plugin.
 [ "$CNI_IFNAME" = eth0 ] || exec "$plugin"
-# A pod that release 0.2.0 started has a table of its own.
-[ "$CNI_COMMAND" = DEL ] && write "add table $table; add chain $table $chain; delete chain $table $chain
-  add table netdev naru-$chain; delete table netdev naru-$chain"
+[ "$CNI_COMMAND" = DEL ] && write "add table $table; add chain $table $chain; delete chain $table $chain"
 [ "$CNI_COMMAND" = ADD ] || exec "$plugin"
 [ "$1" = restore ] && plugin=cat
 result=$("$plugin") || { printf '%s\\n' "$result"; exit 1; }

@@ -168,13 +168,12 @@ async function createNode(network: ContainerNetwork, { namespace, name }: Contai
     // reversed.
     await runProgram('modprobe', ['br_netfilter']).catch(() => undefined);
     await sysctl(namespace, 'net.bridge.bridge-nf-call-iptables=1');
+    // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
+    await sysctl(namespace, 'net.bridge.bridge-nf-call-ip6tables=1');
     // With local routes, traffic to an unassigned address is refused and never leaves the host.
     for (const [cidr, src] of withAddressOfFamily(serviceRanges(network), links.map(addressIn)))
       await inNode('route', 'replace', 'local', cidr, 'dev', 'lo', 'src', src);
   }
-  // A namespace that an earlier release created lacks the rest.
-  // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
-  await sysctl(namespace, 'net.bridge.bridge-nf-call-ip6tables=1');
 }
 
 /** Removes everything that `createNamespaces` and `hostParts` create, skipping parts that do not exist. */

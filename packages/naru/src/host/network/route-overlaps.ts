@@ -7,7 +7,7 @@ import { shellWord } from '../../base/shell.ts';
 import { describeRange, listRanges, rangesOf, withFreeRanges, type AddressRange } from '../../spec/address-ranges.ts';
 import { specOf, type Nodes } from '../../spec/cluster-spec.ts';
 import type { AddressRanges, ClusterOptions } from '../../spec/options.ts';
-import { findOtherOwner, isFromEarlierRelease } from '../machine-claim.ts';
+import { findOtherOwner } from '../machine-claim.ts';
 
 /** A wider route stands in for the default route, as a VPN's 0.0.0.0/1 does, and says nothing about the addresses in use. */
 const PREFIX_LENGTH_MIN = 8;
@@ -58,7 +58,7 @@ async function survey(nodes: Nodes): Promise<Survey> {
     const routes = (await readRoutes()).filter(({ device }) => device !== nodes.network.hostInterface);
     return { ranges: rangesOf(nodes.options), routes };
   }
-  if (nodes.kind !== 'host' || isFromEarlierRelease(nodes.node.runFolder)) return { ranges: {}, routes: [] };
+  if (nodes.kind !== 'host') return { ranges: {}, routes: [] };
   const { bridge, localInterface, options } = nodes.node;
   const own = new Set([bridge, localInterface?.name, 'kube-ipvs0']);
   // The user's network plugin routes parts of the pod range.

@@ -14,13 +14,13 @@ export type PeerProbe = Pick<HealthProbe, 'fetch'> & { readonly store: Pick<Stor
 /** The machines of a control plane share an external etcd, whatever happens to it. */
 const EXTERNAL: StoreMark = { id: 'etcd', revision: 0 };
 
-/** Empty for a release that publishes none; undefined if the machine does not respond. */
+/** Undefined if the machine does not respond. */
 async function fetchReport(machine: Machine, probe: PeerProbe): Promise<MachineReport | undefined> {
   try {
     const { statusCode, text } = await probe.fetch(
       `https://${machine.address}:${monitoringPortOf(machine.server)}${REPORT_PATH}`,
     );
-    return statusCode === 404 ? {} : statusCode === 200 ? parseReport(text) : undefined;
+    return statusCode === 200 ? parseReport(text) : undefined;
   } catch {
     return undefined;
   }

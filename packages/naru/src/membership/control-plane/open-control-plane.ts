@@ -54,10 +54,7 @@ export async function openControlPlane(before: Topology, address: string, client
   await using probe = await HealthProbe.open(topology);
   for (const deadline = performance.now() + EXPOSE_TIMEOUT_MS; performance.now() < deadline; await delay(POLL_MS))
     if (isExposed(topology, await probe.store.state())) return;
-  throw new RefusedError(
-    `timed out waiting for the store to listen on ${address}; check \`naru status\`. ` +
-      'If an earlier version started the cluster, run `naru upgrade` first',
-  );
+  throw new RefusedError(`timed out waiting for the store to listen on ${address}; check \`naru status\``);
 }
 
 /** The objects that give one token's holder the encrypted keys. The garbage collector deletes them with the token. */
