@@ -6,7 +6,6 @@ import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { waitUntilReady } from '../src/daemon/follow-cluster.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
-import { runNaru } from './run-command.ts';
 
 await t.test('the wait for a slow cluster polls less often, and reuses its connection to the store', async (t) => {
   const cwd = t.testdir();
@@ -46,9 +45,4 @@ await t.test('the wait for a slow cluster polls less often, and reuses its conne
   );
   t.same(pausesMs, [250, 750, 5000], 'the pause is five times the duration of a check, within bounds');
   t.equal(sockets.size, 1, 'all checks use one connection');
-});
-
-await t.test('naru watch refuses an address that is not a URL', async (t) => {
-  const argv = ['watch', '--server=https://127.0.0.1:1', '--endpoints=127.0.0.1:1'];
-  await t.rejects(runNaru(argv, { cwd: t.testdir() }), /take URLs.*got "127\.0\.0\.1:1"/u);
 });

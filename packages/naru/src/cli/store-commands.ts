@@ -4,8 +4,6 @@ import { dirname, resolve } from 'node:path';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import type { BackupRequest } from '../backends/backend.ts';
 import type { CommandContext } from '../base/terminal.ts';
-import { followCluster } from '../daemon/follow-cluster.ts';
-import { memberHealthUrl } from '../spec/topology.ts';
 import { command, dataDirFlag } from './command.ts';
 
 export const leaderCommand = command({
@@ -24,28 +22,6 @@ const watchFlags = {
     default: 'words',
     description: 'Output format: words (plain text) or json. Each change is one line.',
   },
-  server: {
-    type: 'string',
-    description: 'URL of the API server, for a cluster not started by `naru up` or Compose. Requires --endpoints.',
-  },
-  endpoints: {
-    type: 'list',
-    default: [],
-    description: 'Client URLs of the store members, in the order kv-1, kv-2 and so on. Requires --server.',
-  },
-  'pki-dir': { type: 'string', description: 'Directory of the certificates. Only with --server. (default --data-dir)' },
-  nodes: {
-    type: 'integer',
-    min: 0,
-    max: 500,
-    default: 0,
-    description: 'Number of Ready nodes to wait for. Only with --server.',
-  },
-  'healthz-bind-address': {
-    type: 'string',
-    description: 'HOST:PORT on which to serve /readyz, which succeeds once the cluster has become ready.',
-  },
-  'when-ready': { type: 'string', description: 'Text to print when the cluster has become ready.' },
 } as const satisfies FlagTable;
 
 export const watchCommand = command({
@@ -54,28 +30,7 @@ export const watchCommand = command({
 Lease kube-system/naru-watch through the API, and reports the longest gap between successful writes.`,
   usage: 'naru watch [flags]',
   flags: watchFlags,
-  async run({ values, context, backend }) {
-    const { server, endpoints: storeEndpoints } = values;
-    if ((server === undefined) !== (storeEndpoints.length === 0))
-      throw new UsageError('--server and --endpoints must be given together');
-    const options = {
-      healthAddress: values['healthz-bind-address'],
-      whenReady: values['when-ready'],
-      json: values.output === 'json',
-    };
-    if (server === undefined) return await (await backend()).watch(options);
-    const invalid = [server, ...storeEndpoints].find((each) => !URL.parse(each)?.host);
-    if (invalid !== undefined)
-      throw new UsageError(`--server and --endpoints take URLs, such as https://127.0.0.1:6443; got "${invalid}"`);
-    const processes = [
-      ...storeEndpoints.map(
-        (url, i) => ({ name: `kv-${i + 1}`, role: 'kv', healthUrl: memberHealthUrl(url) }) as const,
-      ),
-      { name: 'the API', role: 'apiserver', healthUrl: `${server}/readyz` } as const,
-    ];
-    const endpoints = { server, storeEndpoints, pki: resolve(context.cwd, values['pki-dir'] ?? context.dataDir) };
-    return await followCluster(endpoints, context, { ...options, waitFor: { processes, nodes: values.nodes } });
-  },
+  run: async ({ values, backend }) => await (await backend()).watch({ json: values.output === 'json' }),
 });
 
 const memberFlags = {

@@ -119,13 +119,13 @@ function healthServer(address: string | undefined, isReady: () => boolean): Heal
 }
 
 export interface WatchOptions {
-  /** HOST:PORT of the health server. */
-  readonly healthAddress: string | undefined;
-  readonly whenReady: string | undefined;
   readonly json?: boolean;
 }
 
 interface FollowOptions extends WatchOptions {
+  /** HOST:PORT of the health server. */
+  readonly healthAddress?: string;
+  readonly whenReady?: string;
   /** The readiness conditions to wait for first. By default the cluster is assumed to be running. */
   readonly waitFor?: Readiness;
   /** Starts the services that share the observer, before the cluster is reported as ready. */

@@ -200,7 +200,7 @@ function kvProcess(base: Placement & StoreEndpoints, member: StoreMember): Proce
 }
 
 /** Ignores alarms: the cluster must be able to start, so that the user can delete objects or replace a member to clear them. */
-export const memberHealthUrl = (clientUrl: string): string => `${clientUrl}/health?exclude=NOSPACE&exclude=CORRUPT`;
+const memberHealthUrl = (clientUrl: string): string => `${clientUrl}/health?exclude=NOSPACE&exclude=CORRUPT`;
 
 /**
  * The --nodeport-addresses of a kube-proxy. `isForMachine` adds localhost and the --listen addresses.

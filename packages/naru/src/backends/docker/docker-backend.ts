@@ -142,8 +142,7 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
     },
     restore: async ({ file }) => await restore(cluster, file, context),
     load: async (images) => await load(cluster, images, context),
-    watch: async ({ healthAddress }) =>
-      await (healthAddress === undefined ? passOn : because('--healthz-bind-address is not supported'))(),
+    watch: passOn,
     dashboard: passOn,
     leader: passOn,
     member: passOn,
