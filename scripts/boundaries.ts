@@ -259,7 +259,7 @@ const ownPlace = /import\.meta\.(dirname|filename)/u;
 /** The guard against deleting through a mount or unmounting the host's file systems. Nothing else in a src does either. */
 const deletionGuard = /^packages\/(?:node\/src\/(?:remove-tree|mounts)\.ts$|testkit\/)/u;
 const unguardedDeletion =
-  /\brm(?:dir)?(?:Sync)?\([^;]*\brecursive\b|\bremoveFolder\(|\bumount\b|\brm(?:', \[[^\]]*'| )(?:-[a-z]*[rR]|--recursive)/u;
+  /\brm(?:dir)?(?:Sync)?\([^;]*\brecursive\b|\bumount\b|\brm(?:', \[[^\]]*'| )(?:-[a-z]*[rR]|--recursive)/u;
 
 const srcPrefix = /^packages\/([^/]+)\/src\//u;
 

@@ -10,8 +10,8 @@ const entryFiles: Readonly<Record<string, string>> = {
   'main.ts': 'runMain(',
 };
 
-/** The bundler, the CLI, the testing library and the testkit are not components. A `deprecated.ts` adapts released entry points, which have no environment. */
-const exempt = /^(?:bundler|naru|testing|testing-core|explorer|testkit)\/|^component\/process\/|\/deprecated\.ts$/u;
+/** The bundler, the CLI, the testing library and the testkit are not components. */
+const exempt = /^(?:bundler|naru|testing|testing-core|explorer|testkit)\/|^component\/process\//u;
 
 const processState = /(?<![.\w])process\.(?:argv|env|exit|on|once)\b/u;
 

@@ -138,7 +138,6 @@ await t.test('only removeTree and unmountTree may delete recursively or unmount'
   const table: readonly Case[] = [
     [path, 'rmSync(join(root, name), { recursive: true });', problem],
     [path, 'await fs.rm(root, {\n  force: true,\n  recursive: true,\n});', problem],
-    [path, 'removeFolder(root);', problem],
     [path, "await run('umount', [root]);", problem],
     [path, "await run('rm', ['-rf', root]);", problem],
     [path, "await run('sh', ['-c', 'rm -fr x']);", problem],

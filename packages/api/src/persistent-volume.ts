@@ -162,9 +162,3 @@ export function ephemeralClaimOwnerError(pod: Pod, claim: PersistentVolumeClaim)
   if (ownerReferences.some(({ uid, controller }) => controller === true && uid === pod.metadata.uid)) return undefined;
   return `PVC ${namespace}/${name} was not created for pod ${pod.metadata.namespace}/${pod.metadata.name} (pod is not owner)`;
 }
-
-/** @deprecated Use `volumeMatchesNode`. */
-export const volumeIsAt = volumeMatchesNode;
-
-/** @deprecated Use `ephemeralClaimOwnerError`. */
-export const notClaimOfPod = ephemeralClaimOwnerError;

@@ -148,6 +148,3 @@ export function hasPodLevelRequests(spec: PodSpec | undefined): boolean {
 function setPodLevel(total: Map<string, Quantity>, list: ResourceList | undefined): void {
   for (const [name, amount] of amountsOf(list)) if (isPodLevelResource(name)) total.set(name, amount);
 }
-
-/** @deprecated Use `hasPodLevelRequests`. */
-export const requestsAsWhole = hasPodLevelRequests;

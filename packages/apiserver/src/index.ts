@@ -1,5 +1,4 @@
 export type { ApiserverConfig, ApiserverStartOptions } from './config.ts';
-export { ApiServer, readConfig, type ApiServerOptions } from './deprecated.ts';
 export { takeWebSocketToken } from './authentication/bearer-token.ts';
 export { apiserverFlags, toOptions, warnOfIgnoredSettings } from './flags.ts';
 export { isProtobuf, protobufCodec } from './protobuf/protobuf-codec.ts';

@@ -1,11 +1,11 @@
 /** Starting the API server in-process. */
 import { generateKeyPairSync } from 'node:crypto';
-import { parseFlags, silentLogger, systemClock } from '@naru/component';
+import { parseFlags } from '@naru/component';
 import { TestAuthority, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { join } from 'node:path';
 import { Agent, request } from 'undici';
-import { ApiServer, apiserverFlags, readConfig, start, toOptions } from '../src/index.ts';
+import { apiserverFlags, start, toOptions } from '../src/index.ts';
 import { ApiFixture, startStore, startVirtualStore, type Body } from './api-fixture.ts';
 
 const flagsFor = (storeUrl: string): Parameters<typeof toOptions>[0] =>
@@ -74,19 +74,6 @@ await t.test('a start that is aborted while the store is down leaves no timer be
   await clock.advance(10_000);
   await rejected;
   t.equal(clock.pending, 0);
-});
-
-await t.test('the deprecated ApiServer and readConfig still start a server', async (t) => {
-  await using store = await startStore();
-  const config = await readConfig(flagsFor(store.clientUrl));
-  await using server = new ApiServer({
-    config,
-    logger: silentLogger(),
-    clock: systemClock,
-    random: testEnvironment().random,
-  });
-  await server.start();
-  t.equal(await (await fetch(`http://127.0.0.1:${server.port}/readyz`)).text(), 'ok');
 });
 
 await t.test(

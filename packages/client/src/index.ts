@@ -46,8 +46,3 @@ export {
 } from './shared-informer.ts';
 export { SharedInformerFactory } from './shared-informer-factory.ts';
 export { unlessGone } from './unless-gone.ts';
-export {
-  /** @deprecated Import it from `@naru/component`. */
-  WorkQueue,
-  type WorkQueueOptions,
-} from '@naru/component';

@@ -1,8 +1,8 @@
 import t from '@naru/testkit/tap';
 import { newModifiedConflict } from '@naru/api';
-import { silentLogger } from '@naru/component';
+import { silentLogger, WorkQueue } from '@naru/component';
 import { settle, VirtualClock } from '@naru/testkit';
-import { Controller, WorkQueue } from '@naru/client';
+import { Controller } from '@naru/client';
 
 await t.test('WorkQueue', async (t) => {
   await t.test('merges two delays into the earlier deadline and the more urgent kind of timer', async (t) => {

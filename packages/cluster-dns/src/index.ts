@@ -1,2 +1,1 @@
-export { startDns, type ServerOptions } from './deprecated.ts';
 export { start, type DnsOptions, type RunningDns } from './server.ts';

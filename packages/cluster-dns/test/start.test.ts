@@ -3,13 +3,13 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { nodes, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { parseCidrFlag, parseFlags, silentLogger } from '@naru/component';
+import { parseCidrFlag, parseFlags } from '@naru/component';
 import { eventually, FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { writeFrame } from '../src/frames.ts';
-import { start, startDns } from '../src/index.ts';
+import { start } from '../src/index.ts';
 import { newQuery } from './exchange.ts';
 
 const api = new FakeApiServer();
@@ -93,9 +93,4 @@ await t.test('with --allowed-clients, a server that cannot list the Nodes is not
   await settle();
   const response = await fetch(`http://127.0.0.1:${healthz.port}/readyz`);
   t.match([response.ok, await response.text()], [false, /informer-sync failed/u]);
-});
-
-await t.test('the deprecated startDns takes the logger in its options', async (t) => {
-  await using running = await startDns({ ...options, logger: silentLogger() }, new AbortController().signal);
-  t.ok(running.ports[0]);
 });

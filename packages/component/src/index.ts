@@ -12,7 +12,7 @@ export { ResponseParser, type ResponseHead } from './http/response-parser.ts';
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';
 export { http, https, keepParsingWhilePaused, refusePlainHttp, withoutSchemas } from './http/http.ts';
 export { isPortInUse, listen } from './http/listen.ts';
-export { cachedLookup, rememberingLookup } from './http/name-lookup.ts';
+export { cachedLookup } from './http/name-lookup.ts';
 export { sharePort } from './http/shared-port.ts';
 export { batchWrites, joinSockets } from './http/join-sockets.ts';
 export { onUpgrade, STREAM_DRAIN_MS, upgradeResponse } from './http/upgrades.ts';
@@ -113,18 +113,4 @@ export { startTimeout, timeoutSignal } from './time/timeout.ts';
 export { TurnBarrier } from './time/turn-barrier.ts';
 export { buildInfo, gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';
 export { WorkQueue, type QueueWorkers, type WorkQueueOptions } from './time/work-queue.ts';
-
-// Released exports that have moved. Import them from @naru/node.
-export {
-  attachmentNameOf,
-  cgroupControllers,
-  DEFAULT_REGISTRY,
-  limitCgroup,
-  locateImage,
-  mountsBelow,
-  removeCgroup,
-  removeFolder,
-  uniqueVolumeNameOf,
-  unmountBelow,
-} from '@naru/node';
 export { Suspender, type Suspendable } from './suspender.ts';

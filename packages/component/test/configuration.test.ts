@@ -3,14 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import t from '@naru/testkit/tap';
 import { propertyRuns, slow } from '@naru/testkit/scale';
 import fc from 'fast-check';
-import {
-  decodeConfiguration,
-  decodeText,
-  decodeYaml,
-  DEPTH_MAX,
-  encodeYaml,
-  parseCsv,
-} from '../src/configuration/index.ts';
+import { decodeText, decodeYaml, DEPTH_MAX, encodeYaml, parseCsv } from '../src/configuration/index.ts';
 import { yamlLibrary } from '../src/configuration/yaml-library.ts';
 
 await t.test('YAML is decoded as upstream decodes it', (t) => {
@@ -210,24 +203,5 @@ await t.test('CSV is read as Go reads it', (t) => {
     }),
     propertyRuns(200),
   );
-  t.end();
-});
-
-await t.test('errors of configuration files name the flag and the field', (t) => {
-  const read = (text: string): void => {
-    const fields = decodeConfiguration(text, { flag: 'config', kind: 'A', apiVersions: ['v1'] });
-    for (const each of fields.only('kind', 'apiVersion', 'list').list('list')) each.only('name').required('name');
-  };
-  const head = 'kind: A\napiVersion: v1\n';
-  const table: readonly (readonly [string, string])[] = [
-    ['', '--config: the file is empty'],
-    ['[]', '--config: must be an object'],
-    [`${head}lists: []`, '--config: strict decoding error: unknown field "lists"'],
-    [`${head}list: a`, '--config: list: Invalid value: must be a list'],
-    [`${head}list: [{name: 1}]`, '--config: list[0].name: Invalid value: must be a string'],
-    [`${head}kind: A`, '--config: strict decoding error: yaml: line 3: key "kind" already set in map'],
-  ];
-  for (const [text, message] of table) t.throws(() => read(text), { name: 'UsageError', message }, text);
-  t.doesNotThrow(() => read(`${head}list:`));
   t.end();
 });

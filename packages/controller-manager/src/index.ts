@@ -1,6 +1,5 @@
 export { selectControllers, selectedControllerNames } from './controllers.ts';
 export type { ControllerContext, ControlLoop } from './controller-context.ts';
-export { startControllerManager } from './deprecated.ts';
 export { controllerManagerFlags } from './flags.ts';
 export { NodeCidrs } from './node-ipam/plan.ts';
 export { planLabels } from './node-lifecycle/plan/labels.ts';

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { configMaps, leases, namespaces, serviceAccounts } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { parseFlags, silentLogger, systemClock } from '@naru/component';
+import { parseFlags } from '@naru/component';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { toOptions } from '../src/flags.ts';
-import { controllerManagerFlags, defaultOptions, start, startControllerManager } from '../src/index.ts';
+import { controllerManagerFlags, defaultOptions, start } from '../src/index.ts';
 import { serveDiscovery } from './running.ts';
 
 await using server = new FakeApiServer();
@@ -82,22 +82,4 @@ await t.test('the health server listens on the given address', async (t) => {
 await t.test('the default flags give the default options', async (t) => {
   const values = parseFlags(controllerManagerFlags, [kubeconfigFlag(t, server.access.server)]);
   t.match(await toOptions(values, testEnvironment({ clock: new VirtualClock() })), defaultOptions);
-});
-
-await t.test('the deprecated startControllerManager takes flag values, and stops with its signal', async (t) => {
-  // Flags can only name a server on the network.
-  const values = parseFlags(controllerManagerFlags, [
-    kubeconfigFlag(t, await server.start()),
-    '--controllers=serviceaccount',
-    '--healthz-bind-address=',
-  ]);
-  const stop = new AbortController();
-  const clock = { ...systemClock, now: () => Date.UTC(2030, 0, 1) };
-  await using _ = await startControllerManager(values, { logger: silentLogger(), signal: stop.signal, clock });
-  await createNamespace('c');
-  await server.until(async () => await isReconciled('c'));
-  stop.abort();
-  await server.until(async () => (await leaseHolder()) === '');
-  const { spec } = await client.get(leases, 'kube-controller-manager', { namespace: 'kube-system' });
-  t.match(spec?.renewTime, /^2030-/u, 'the Lease is released, at the time of the given clock');
 });

@@ -34,12 +34,6 @@ export const nodeName = (i: number): string => `node-${i}`;
 /** The prefix length of the cluster's pod CIDR. It is large because hollow nodes run many pods. */
 export const POD_CIDR_BITS = 15;
 
-/** @deprecated The prefix length of a hollow node's pod CIDR up to release 0.2.0. It now follows the node's pod capacity. */
-export function hollowNodeCidrMaskSize(nodes: number): number {
-  const bits = Math.ceil(Math.log2(Math.max(2, nodes)));
-  return Math.max(18, POD_CIDR_BITS + bits);
-}
-
 /** The default pod capacity of a hollow node. The pod ranges hold 256 large nodes, and 5,000 others with a /24 each. */
 export const hollowMaxPods = (nodes: number): number => (nodes <= 256 ? 5000 : 254);
 

@@ -2,12 +2,12 @@ import { once } from 'node:events';
 import { connect } from 'node:tls';
 import { ingressClasses } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { parseFlags, silentLogger } from '@naru/component';
+import { parseFlags } from '@naru/component';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
-import { start, startIngress } from '../src/index.ts';
+import { start } from '../src/index.ts';
 
 const api = new FakeApiServer();
 const client = new RestClient(api.access);
@@ -36,12 +36,6 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
     t.same([...ports.keys()], ['http', 'https', 'health']);
   }
   t.equal(clock.pending, 0);
-});
-
-await t.test('the deprecated startIngress takes the logger in its options', async (t) => {
-  await using running = await startIngress({ ...options, logger: silentLogger() }, new AbortController().signal);
-  await settle();
-  t.equal((await fetch(`http://127.0.0.1:${running.httpPort}/`)).status, 404);
 });
 
 await t.test('the default certificate is valid after two years', async (t) => {

@@ -1,3 +1,2 @@
-export { startProxy, type ServerOptions } from './deprecated.ts';
 export { parseNodePortAddresses, type NodePortAddresses } from './node-addresses.ts';
 export { start, type ProxyOptions } from './server.ts';

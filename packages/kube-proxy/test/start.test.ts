@@ -1,9 +1,9 @@
-import { parseFlags, silentLogger } from '@naru/component';
+import { parseFlags } from '@naru/component';
 import { FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
-import { start, startProxy } from '../src/index.ts';
+import { start } from '../src/index.ts';
 
 const api = new FakeApiServer();
 t.teardown(async () => await api[Symbol.asyncDispose]());
@@ -31,9 +31,4 @@ await t.test('/readyz passes once the informers have synced', async (t) => {
   await using _running = await start({ ...options, healthz }, testEnvironment());
   await settle();
   t.equal((await fetch(`http://127.0.0.1:${healthz.port}/readyz`)).status, 200);
-});
-
-await t.test('the deprecated startProxy takes the logger in its options', async (t) => {
-  await using running = await startProxy({ ...options, logger: silentLogger() }, new AbortController().signal);
-  t.type(running[Symbol.asyncDispose], 'function');
 });

@@ -1,6 +1,6 @@
 import type { Pod, Taint } from '@naru/api';
 import type { Client, Informer } from '@naru/client';
-import { DynamicTls, type Clock, type Logger } from '@naru/component';
+import type { Clock, DynamicTls, Logger } from '@naru/component';
 import type { Registry } from 'prom-client';
 import type { EvictionPolicy } from './node/eviction-manager.ts';
 import type { ImageGCPolicy } from './node/image-gc-manager.ts';
@@ -153,24 +153,4 @@ export interface KubeletOptions extends ServerOptions, NetworkOptions, RuntimeOp
   readonly clock?: Clock;
   /** For jitter. Default: `Math.random`. */
   readonly random?: () => number;
-}
-
-/** @deprecated The options of the first release, which took PEM text and had no CRI runtime. Use `KubeletOptions`. */
-export interface LegacyKubeletOptions extends Omit<
-  KubeletOptions,
-  'heartbeatClient' | 'containerRuntimeEndpoint' | 'linux' | 'tls' | 'clientCA'
-> {
-  readonly tls?: { readonly cert: string; readonly key: string } | undefined;
-  readonly clientCA?: string | undefined;
-}
-
-export function fromLegacyOptions({ tls, clientCA, ...options }: LegacyKubeletOptions): KubeletOptions {
-  return {
-    ...options,
-    heartbeatClient: options.client,
-    containerRuntimeEndpoint: '',
-    linux: { clusterDNS: [], clusterDomain: '', cgroupRoot: '', resolvConf: '', seccompProfileRoot: '' },
-    tls: tls && new DynamicTls(tls),
-    clientCA: clientCA === undefined ? undefined : new DynamicTls({ ca: clientCA }),
-  };
 }

@@ -14,7 +14,7 @@ import {
 import { Registry } from 'prom-client';
 import { abortableClock, unlessAborted } from './abort.ts';
 import { KubeletMetrics } from './kubelet-metrics.ts';
-import { fromLegacyOptions, type KubeletOptions, type LegacyKubeletOptions } from './kubelet-options.ts';
+import type { KubeletOptions } from './kubelet-options.ts';
 import { logDirectories } from './log/log-path.ts';
 import { CniConfigFile } from './node/cni-config-file.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
@@ -92,8 +92,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   /** The runtime's images as of the last successful listing. */
   #images: readonly StoredImage[] | undefined;
 
-  constructor(given: KubeletOptions | LegacyKubeletOptions) {
-    const options = 'heartbeatClient' in given ? given : fromLegacyOptions(given);
+  constructor(options: KubeletOptions) {
     this.#options = options;
     this.registry = options.registry ?? new Registry();
     const { client, nodeName, logger } = options;

@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodes } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { silentLogger } from '@naru/component';
+import { DynamicTls, silentLogger } from '@naru/component';
 import { FakeApiServer, selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { Kubelet } from '../src/index.ts';
+import { hollowNodeOptions, Kubelet } from '../src/index.ts';
 import { TestNode } from './support/test-node.ts';
 
-await t.test('a kubelet with the options of the first release runs, and leaves no timer', async (t) => {
+await t.test('a disposed kubelet leaves no timer', async (t) => {
   await using server = new FakeApiServer();
   await using client = new RestClient(server.access);
   // Short, because it holds a Unix socket.
@@ -19,18 +19,16 @@ await t.test('a kubelet with the options of the first release runs, and leaves n
   const { cert, key } = await selfSignedCertificate('n1');
   {
     await using kubelet = new Kubelet({
+      ...hollowNodeOptions('n1'),
       client,
-      nodeName: 'n1',
-      nodeIP: '127.0.0.1',
-      labels: {},
-      taints: [],
+      heartbeatClient: client,
       rootDir,
       address: '127.0.0.1',
       port: 0,
       maxPods: 10,
       runtime: 'process',
-      tls: { cert, key },
-      clientCA: cert,
+      tls: new DynamicTls({ cert, key }),
+      clientCA: new DynamicTls({ ca: cert }),
       statusUpdateMs: 10_000,
       path: '/bin',
       logger: silentLogger(),

@@ -1,2 +1,1 @@
-export { startMetricsServer, type ServerOptions } from './deprecated.ts';
 export { start, type MetricsServerOptions, type RunningMetricsServer } from './server.ts';

@@ -1,10 +1,9 @@
 import { apiServices } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { silentLogger } from '@naru/component';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from '@naru/testkit/tap';
-import { start, startMetricsServer } from '../src/index.ts';
+import { start } from '../src/index.ts';
 
 const api = new FakeApiServer();
 const client = new RestClient(api.access);
@@ -35,9 +34,4 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
     t.same([...ports.keys()], ['api', 'health']);
   }
   t.equal(clock.pending, 0);
-});
-
-await t.test('the deprecated startMetricsServer takes the logger in its options', async (t) => {
-  await using running = await startMetricsServer({ ...options, logger: silentLogger() }, new AbortController().signal);
-  t.ok(running.port);
 });

@@ -38,7 +38,7 @@ export { readNetworkPolicyState, writeNetworkPolicyState, type NetworkPolicyStat
 export { endGuarded, guardScript, guardTemporary, spawnGuarded } from './parent-guard.ts';
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
 export { readOrEmpty } from './read-or-empty.ts';
-export { removeFolder, removeTree } from './remove-tree.ts';
+export { removeTree } from './remove-tree.ts';
 export { missingRoutes, nextHop, removeRoutes, ROUTE_PROTOCOL, setRoute, type Route } from './routes.ts';
 export { readSandboxAddresses, recordSandboxAddress, watchSandboxAddresses } from './sandbox-addresses.ts';
 export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slices.ts';
@@ -46,7 +46,4 @@ export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
 export { findProxy, nativeProxies, type FoundProxy, type NativeProxyName } from './native-proxies.ts';
 export { findProgram, hasProgram, withSystemPath } from './programs.ts';
 export { BULK_TIMEOUT_MS, ProgramError, runProgram, streamProgram, tryProgramSync } from './run-program.ts';
-
-// Released exports that have moved. Import them from @naru/api.
-export { DEFAULT_REGISTRY, locateImage, parseImage } from '@naru/api/image-reference';
 export { isInUserNamespace } from './user-namespace.ts';

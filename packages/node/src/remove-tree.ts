@@ -1,8 +1,7 @@
 /** The only recursive delete: it never enters a mount and never follows a symbolic link. */
 import { randomUUID } from 'node:crypto';
-import { rmSync } from 'node:fs';
 import { chmod, lstat, readdir, rename, rmdir, unlink } from 'node:fs/promises';
-import { mountsAt, unmountBelow } from './mounts.ts';
+import { mountsAt } from './mounts.ts';
 
 /** Files unlinked at a time: enough to keep the thread pool busy, few enough to leave room for other I/O. */
 const UNLINK_BATCH = 16;
@@ -14,18 +13,14 @@ const ignoreMissing = (error: unknown): undefined => {
   throw error;
 };
 
-function refuseMounted(path: string): void {
-  const [mount] = mountsAt(path);
-  if (mount !== undefined) throw new Error(`cannot delete ${path}: ${mount.path} is still mounted`);
-}
-
 /**
  * Deletes a file or a directory tree, read-only directories included, without blocking the event loop. A missing path is no error.
  * Callers pass only paths that naru created, and first unmount what naru mounted there (`unmountTree`).
  * @throws Error, before deleting anything, if something is mounted at or below `path`
  */
 export async function removeTree(path: string): Promise<void> {
-  refuseMounted(path);
+  const [mount] = mountsAt(path);
+  if (mount !== undefined) throw new Error(`cannot delete ${path}: ${mount.path} is still mounted`);
   const stat = await lstat(path).catch(ignoreMissing);
   if (stat === undefined) return;
   const top = Buffer.from(path);
@@ -50,17 +45,6 @@ async function removeDirectory(found: Buffer, top: Buffer): Promise<void> {
     );
   for (const entry of entries) if (entry.isDirectory()) await removeDirectory(pathOf(entry.name), top);
   await rmdir(directory).catch(ignoreMissing);
-}
-
-/**
- * Unmounts everything below a directory, then deletes it, synchronously.
- * @deprecated Use `unmountTree` and `removeTree`, which also handle read-only directories.
- * @throws Error, before deleting anything, if a mount remains
- */
-export function removeFolder(dir: string): void {
-  unmountBelow(dir);
-  refuseMounted(dir);
-  rmSync(dir, { recursive: true, force: true });
 }
 
 /**

@@ -1,8 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import t from '@naru/testkit/tap';
-import { silentLogger } from '@naru/component';
 import { settle, testEnvironment } from '@naru/testkit';
-import { defaultConfig, start, startScheduler } from '../src/index.ts';
+import { defaultConfig, start } from '../src/index.ts';
 import { newCluster, unelected } from './cluster.ts';
 
 await t.test('start schedules on a virtual clock, and disposal leaves no timer', async (t) => {
@@ -43,19 +42,4 @@ await t.test('an aborted start leaves no timer', async (t) => {
   const environment = testEnvironment({ clock, signal: AbortSignal.abort(new Error('aborted')) });
   await t.rejects(start({ api: cluster.server.access, config: defaultConfig() }, environment), /aborted/u);
   t.equal(clock.pending, 0);
-});
-
-await t.test('the deprecated startScheduler takes its old arguments', async (t) => {
-  await using cluster = newCluster();
-  await cluster.createNode({ name: 'a' });
-  await cluster.createPod({ name: 'p' });
-  const options = {
-    api: cluster.server.access,
-    config: unelected,
-    healthz: undefined,
-    logger: silentLogger(),
-  };
-  await using _ = await startScheduler(options, new AbortController().signal);
-  await settle();
-  t.equal(await cluster.nodeOf('p'), 'a');
 });

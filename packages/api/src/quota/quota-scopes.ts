@@ -79,9 +79,3 @@ function usesCrossNamespaceAffinity({ spec }: Pod): boolean {
     ].some((term) => (term.namespaces ?? []).length > 0 || term.namespaceSelector !== undefined),
   );
 }
-
-/** @deprecated Use `podMatchesScope`. */
-export const podMeets = podMatchesScope;
-
-/** @deprecated Use `claimMatchesScope`. */
-export const claimMeets = claimMatchesScope;

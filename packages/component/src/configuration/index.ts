@@ -12,7 +12,6 @@ export {
 export { parseCsv, type CsvRecord } from './csv.ts';
 export { decodeText, EncodingError } from './decode-text.ts';
 export { readText } from './read-file.ts';
-export { decodeConfiguration, Fields } from './fields.ts';
 export { jsonSchema, type NamedSchema, type Schema, type ValueOf } from './json-schema.ts';
 export { fieldError, unsupportedValue, validate } from './validate.ts';
 export { decodeYaml, splitYamlDocuments, type DecodedYaml } from './yaml-decoder.ts';

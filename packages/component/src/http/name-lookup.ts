@@ -63,6 +63,3 @@ export function cachedLookup(resolve: Resolve = ofSystem): LookupFunction {
     })();
   };
 }
-
-/** @deprecated Use `cachedLookup`. */
-export const rememberingLookup = cachedLookup;

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { isMountPoint, mountsBelow, unmountBelow, unmountTree } from '../../src/mounts.ts';
-import { removeFolder, removeTree } from '../../src/remove-tree.ts';
+import { removeTree } from '../../src/remove-tree.ts';
 
 const skip = process.getuid?.() !== 0 && 'only root can mount';
 
-await t.test('deleting a directory keeps the contents of its mounts', { skip }, (t) => {
+await t.test('deleting a directory keeps the contents of its mounts', { skip }, async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'mounts-'));
   const [kept, made, link] = ['kept', 'made', 'link'].map((name) => join(dir, name)) as [string, string, string];
   t.teardown(() => {
@@ -23,11 +23,10 @@ await t.test('deleting a directory keeps the contents of its mounts', { skip }, 
   execFileSync('mount', ['--bind', kept, target]);
   t.same(mountsBelow(made), [target]);
   t.same(mountsBelow(link), [join(link, 'a b', 'inner')], 'mounts are also found through a symlink');
-  removeFolder(made);
+  unmountBelow(made);
+  await removeTree(made);
   t.notOk(existsSync(made));
   t.same(readdirSync(kept), ['file']);
-  removeFolder(made);
-  t.end();
 });
 
 await t.test('a tree with a mount is not deleted, and unmounting it spares the host', { skip }, async (t) => {
