@@ -164,10 +164,6 @@ export function newMethodNotSupported(resource: GroupResource, action: string): 
   );
 }
 
-export function newGone(message: string): StatusError {
-  return newStatusError('Gone', message);
-}
-
 /** The error for a resourceVersion that has been compacted. The client must relist. */
 export function newExpired(message: string): StatusError {
   return newStatusError('Expired', message);

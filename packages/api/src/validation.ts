@@ -29,7 +29,6 @@ const dns1123Subdomain = `${dns1123Label}(\\.${dns1123Label})*`;
 const dns1035Label = '[a-z]([-a-z0-9]*[a-z0-9])?';
 const wildcardDns1123Subdomain = `\\*\\.${dns1123Subdomain}`;
 const cIdentifier = '[A-Za-z_][A-Za-z0-9_]*';
-const envVarName = '[-._a-zA-Z][-._a-zA-Z0-9]*';
 const configMapKey = '[-._a-zA-Z0-9]+';
 const httpHeaderName = '[-A-Za-z0-9]+';
 const percent = '[0-9]+%';
@@ -43,7 +42,6 @@ const patterns = {
   dns1035Label: new RegExp(`^${dns1035Label}$`, 'u'),
   wildcardDns1123Subdomain: new RegExp(`^${wildcardDns1123Subdomain}$`, 'u'),
   cIdentifier: new RegExp(`^${cIdentifier}$`, 'u'),
-  envVarName: new RegExp(`^${envVarName}$`, 'u'),
   configMapKey: new RegExp(`^${configMapKey}$`, 'u'),
   httpHeaderName: new RegExp(`^${httpHeaderName}$`, 'u'),
   percent: new RegExp(`^${percent}$`, 'u'),
@@ -178,29 +176,10 @@ export function isConfigMapKey(value: string): string[] {
         'key-name',
       ),
     );
-  return [...errors, ...dotPrefixErrors(value)];
-}
-
-/** Rejects names that would be interpreted as a relative path. */
-function dotPrefixErrors(value: string): string[] {
-  if (value === '.' || value === '..') return [`must not be '${value}'`];
-  return value.startsWith('..') ? ["must not start with '..'"] : [];
-}
-
-/** The strict rule for environment variable names, which upstream applied before 1.32. */
-export function isEnvVarName(value: string): string[] {
-  const errors = patterns.envVarName.test(value)
-    ? []
-    : [
-        regexError(
-          "a valid environment variable name must consist of alphabetic characters, digits, '_', '-', or '.', and must not start with a digit",
-          envVarName,
-          'my.env-name',
-          'MY_ENV.NAME',
-          'MyEnvName1',
-        ),
-      ];
-  return [...errors, ...dotPrefixErrors(value)];
+  // These would be interpreted as a relative path.
+  if (value === '.' || value === '..') errors.push(`must not be '${value}'`);
+  else if (value.startsWith('..')) errors.push("must not start with '..'");
+  return errors;
 }
 
 /** The relaxed rule for environment variable names, which upstream applies since 1.32: printable ASCII except `=`. */

@@ -1,16 +1,14 @@
-export { patchTypes } from './client.ts';
 export type * from './client.ts';
 export { newCompactingTransform } from './compacting-transform.ts';
 export { Controller, type ControllerOptions, type ReconcileResult } from './controller.ts';
 export { DelegatingAuthenticator, type Caller } from './delegating-authenticator.ts';
 export { DelegatingAuthorizer } from './delegating-authorizer.ts';
-export { EventRecorder, type EventNote, type EventRecorderOptions } from './event-recorder.ts';
+export { EventRecorder, type EventNote } from './event-recorder.ts';
 export { withFailover } from './failover.ts';
 export { Http2Pool, type PooledConnection } from './http2/http2-pool.ts';
-export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
 export { InformerPartitions } from './informer-partitions.ts';
-export { InstanceRegistry, type Instance, type InstanceRegistryOptions } from './instance-registry.ts';
+export { InstanceRegistry, type InstanceRegistryOptions } from './instance-registry.ts';
 export { newInstanceSlice, updatedSlice } from './instance-slice.ts';
 export {
   apiAccessFromFlags,
@@ -26,8 +24,8 @@ export {
   leaderElectionOf,
   type LeaderElectionConfig,
 } from './leader-election-config.ts';
-export { LeaderElector, newLeaderElectionClient, type LeaderElectorOptions } from './leader-elector.ts';
-export { listAll, listPages, PAGE_SIZE } from './list-pages.ts';
+export { LeaderElector, newLeaderElectionClient } from './leader-elector.ts';
+export { listAll, listPages } from './list-pages.ts';
 export { RestClient, type RestClientOptions } from './rest-client.ts';
 export { serveSecurely, type SecureServingOptions } from './secure-serving.ts';
 export {

@@ -11,9 +11,8 @@ export class Indexer<T extends KubeObject> {
   /** Maps index name to indexed value to object key to object. Invariant: no indexed value has an empty map. */
   readonly #indexes = new Map<string, Map<string, Map<string, T>>>();
 
-  constructor(indexers: Readonly<Record<string, IndexFunction<T>>> = {}) {
+  constructor() {
     this.addIndex(NAMESPACE, (object) => [namespaceOf(object)]);
-    for (const [name, values] of Object.entries(indexers)) this.addIndex(name, values);
   }
 
   get size(): number {

@@ -88,11 +88,6 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     return this.#hasSynced;
   }
 
-  /** The last resourceVersion observed in a list or watch event. */
-  get lastSyncResourceVersion(): string {
-    return this.#resourceVersion;
-  }
-
   hasObserved({ metadata }: Stored<T>): boolean {
     return Number(this.#resourceVersion) >= Number(metadata.resourceVersion);
   }

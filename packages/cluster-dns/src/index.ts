@@ -1,1 +1,1 @@
-export { start, type DnsOptions, type RunningDns } from './server.ts';
+export { start } from './server.ts';

@@ -35,7 +35,7 @@ export {
   selfSign,
 } from './pki/certificate-issuing.ts';
 export type { AlternativeName, CertificateProfile, KeyPairPem, SubjectFields } from './pki/certificate-issuing.ts';
-export type { CertificateRequest, RequestedCertificate } from './pki/certificate-request.ts';
+export type { RequestedCertificate } from './pki/certificate-request.ts';
 export { readSubject, type CertificateSubject } from './pki/certificate-subject.ts';
 export {
   clientCertificateOptions,
@@ -70,7 +70,6 @@ export { invalidArgument, parseBindAddress, parseCidrFlag } from './process/flag
 export {
   changedFlags,
   flagValues,
-  formatDefault,
   givenFlags,
   helpText,
   parseDuration,
@@ -93,9 +92,8 @@ export { HealthServer, type HealthServerOptions } from './process/health-server.
 export { formatHostPort, parseHostPort, type HostPort } from './process/host-port.ts';
 export { Restartable } from './process/restartable.ts';
 export { openLog } from './process/log-destination.ts';
-export { createLogger, logLevels, silentLogger, type Logger, type LogLevel } from './process/logger.ts';
+export { createLogger, silentLogger, type Logger } from './process/logger.ts';
 export {
-  logFlags,
   PARENT_PID_VARIABLE,
   parseProgramFlags,
   runMain,
@@ -103,7 +101,7 @@ export {
   type Component,
   type MainOptions,
 } from './process/run-main.ts';
-export { backoffMs, type BackoffOptions } from './time/backoff.ts';
+export { backoffMs } from './time/backoff.ts';
 export { AbandonedWork, TimeSlicer, type LongWork, type Steps } from './time/time-slicer.ts';
 export { clusterTime, realTime, systemClock } from './time/clock.ts';
 export type { Cancel, Clock, TimerKind, TimerOptions, VirtualTime, Work } from './time/clock.ts';
@@ -112,5 +110,5 @@ export { deferReset } from './http2/defer-reset.ts';
 export { startTimeout, timeoutSignal } from './time/timeout.ts';
 export { TurnBarrier } from './time/turn-barrier.ts';
 export { buildInfo, gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';
-export { WorkQueue, type QueueWorkers, type WorkQueueOptions } from './time/work-queue.ts';
+export { WorkQueue, type WorkQueueOptions } from './time/work-queue.ts';
 export { Suspender, type Suspendable } from './suspender.ts';

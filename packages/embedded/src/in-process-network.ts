@@ -14,17 +14,11 @@ export class InProcessNetwork implements Disposable {
   readonly #sockets = new Set<InProcessSocket>();
   #pending: (() => void)[] = [];
   #flush: NodeJS.Immediate | undefined;
-  #deliveries = 0;
   #isClosed = false;
 
   /** Whether no chunk, end of stream or reset is on its way. Data that a paused reader has not consumed counts as delivered. */
   get isIdle(): boolean {
     return this.#flush === undefined;
-  }
-
-  /** The number of deliveries so far. If it is unchanged, nothing was received in between. */
-  get deliveries(): number {
-    return this.#deliveries;
   }
 
   /** Returns the `connect` option for the clients of a server. */
@@ -60,7 +54,6 @@ export class InProcessNetwork implements Disposable {
     const batch = this.#pending;
     this.#pending = [];
     this.#flush = undefined;
-    this.#deliveries += batch.length;
     for (const deliver of batch) deliver();
   }
 }

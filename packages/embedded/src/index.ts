@@ -1,13 +1,7 @@
-export {
-  timelessProfile,
-  type CertificateSubject,
-  type Identity,
-  type IssuedCertificate,
-} from './cluster-credentials.ts';
+export { timelessProfile, type Identity, type IssuedCertificate } from './cluster-credentials.ts';
 export { admin } from './cluster-components.ts';
 export { runsController, shapeOf } from './cluster-shape.ts';
 export { start, type EmbeddedCluster, type EmbeddedOptions } from './embedded-cluster.ts';
-export type { ClockReading, SettleOptions, TimeParticipant } from './time/cluster-time.ts';
 export type { EmbeddedSnapshot } from './snapshot/snapshots.ts';
 export type { StoreWrite } from './store-feed.ts';
 export {

@@ -2,9 +2,7 @@ export * from './auth-codec.ts';
 export * from './batch-codec.ts';
 export {
   EtcdError,
-  etcdErrors,
   grpcCodes,
-  httpStatusByGrpcCode,
   isEtcdError,
   type EtcdErrorCode,
   type GrpcCodeName,

@@ -1,2 +1,1 @@
-export { parseNodePortAddresses, type NodePortAddresses } from './node-addresses.ts';
-export { start, type ProxyOptions } from './server.ts';
+export { start } from './server.ts';

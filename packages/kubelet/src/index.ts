@@ -1,11 +1,10 @@
 export { ExternalContainer, type ContainerLaunch, type VolumeMountPoint } from './external-container.ts';
 export { HollowKubelets } from './hollow-kubelets.ts';
 export { hollowNodeOptions } from './hollow-node.ts';
-export { HollowNodes, type HollowNode, type HollowNodesOptions } from './hollow-nodes.ts';
-export type { KubeletOptions } from './kubelet-options.ts';
-export { Kubelet, kubeletVersion } from './kubelet.ts';
+export { HollowNodes, type HollowNodesOptions } from './hollow-nodes.ts';
+export { Kubelet } from './kubelet.ts';
 export type { NodeSeed } from './node/node-agent.ts';
 export { referencedObjects } from './plan/environment.ts';
 export { hollowAnnotations } from './runtime/hollow/hollow-life.ts';
 export * from './runtime-service.ts';
-export { start, type RunningKubelet, type StartOptions } from './server.ts';
+export { start, type StartOptions } from './server.ts';

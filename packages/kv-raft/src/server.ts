@@ -31,7 +31,6 @@ export interface KvRaftOptions extends Omit<
   | 'startConsensus'
   | 'transferLeadership'
   | 'peerStats'
-  | 'scratchPath'
   | 'keepsValuesOnDisk'
   | 'signedTokens'
   | 'corruptionCheck'

@@ -58,8 +58,6 @@ export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly authTokenTtlMs?: number;
   /** Whether large values and superseded versions are read from the consensus module's files. Default: they stay on the heap. */
   readonly keepsValuesOnDisk?: boolean;
-  /** The earlier way to set `keepsValuesOnDisk`. No file is created there. */
-  readonly scratchPath?: string;
   /** Called when an idle member can return memory that a compaction freed. Default: nothing is collected. */
   readonly collectGarbage?: () => void;
   /** Called synchronously with the writes of each transaction. */
@@ -153,13 +151,7 @@ export class Server implements Component {
   /** Starts the member and resolves when it is listening. It may not know a leader yet. */
   static async start(options: ServerOptions): Promise<Server> {
     const clock = options.clock ?? systemClock;
-    const {
-      authTokenTtlMs,
-      scratchPath,
-      keepsValuesOnDisk = scratchPath !== undefined,
-      collectGarbage,
-      logger,
-    } = options;
+    const { authTokenTtlMs, keepsValuesOnDisk = false, collectGarbage, logger } = options;
     const newArchive = keepsValuesOnDisk ? () => new VersionArchive() : undefined;
     const replica = new Replica(clock, { authTokenTtlMs, newArchive, collectGarbage });
     if (options.onChanged !== undefined) replica.onChanged = options.onChanged;

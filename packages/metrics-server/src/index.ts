@@ -1,1 +1,1 @@
-export { start, type MetricsServerOptions, type RunningMetricsServer } from './server.ts';
+export { start } from './server.ts';

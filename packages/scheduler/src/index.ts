@@ -1,2 +1,2 @@
 export { defaultConfig, parseConfig, type SchedulerConfig } from './config/config.ts';
-export { start, type SchedulerOptions, type SchedulerServer } from './server.ts';
+export { start, type SchedulerOptions } from './server.ts';

@@ -5,7 +5,7 @@ export { InProcessNetwork } from '@naru/embedded/in-process-network';
 export { settle } from './settle.ts';
 export { VirtualClock } from './virtual-clock.ts';
 export { testEnvironment } from './test-environment.ts';
-export { RealEtcdCluster, startRealEtcd, type RealEtcd } from './real-etcd.ts';
+export { RealEtcdCluster } from './real-etcd.ts';
 export { StoreCluster, type StoreClusterOptions, type StoreMember } from './store-cluster.ts';
 export * from './test-store.ts';
 export { StoreRecorder } from './store-recorder.ts';
@@ -16,35 +16,28 @@ export * from './process-cluster.ts';
 export * from './growth.ts';
 export * from './grown-fields.ts';
 export { Mutator } from './mutator.ts';
-export { oddObjects, type OddCluster, type OddObjectOptions, type OddObjects } from './odd-objects.ts';
+export { oddObjects } from './odd-objects.ts';
 export {
   newSigningRequest,
   selfSignedCertificate,
   signingRequestFor,
   TestAuthority,
   type CertifiedKey,
-  type IssueOptions,
   type SubjectFields,
 } from './test-authority.ts';
 export * from './openssl-pki.ts';
 export { SeededRandom } from './seeded-random.ts';
-export { SimulatedDisk, type DiskFault, type SimulatedDiskOptions, type SimulatedFile } from './simulated-disk.ts';
-export { SimulatedNetwork, type NetworkFaults, type SimulatedNetworkOptions } from './simulated-network.ts';
-export {
-  checkLinearizability,
-  type CheckOptions,
-  type CheckResult,
-  type Counterexample,
-} from './linearizability/checker.ts';
+export { SimulatedDisk } from './simulated-disk.ts';
+export { SimulatedNetwork } from './simulated-network.ts';
+export { checkLinearizability, type CheckResult } from './linearizability/checker.ts';
 export * from './linearizability/kv-history.ts';
-export { KvModel, type KvModelOptions, type KvState } from './linearizability/kv-model.ts';
+export { KvModel } from './linearizability/kv-model.ts';
 export { partitionByKey } from './linearizability/kv-partitions.ts';
 export type { Model, Operation } from './linearizability/operation.ts';
 export { mergeRevisionLog, RevisionLog } from './linearizability/revision-log.ts';
-export { checkRevisionOrder, describeOperation, type RevisionOrderReport } from './linearizability/revision-order.ts';
+export { checkRevisionOrder, describeOperation } from './linearizability/revision-order.ts';
 export {
   checkWatchGuarantees,
-  type WatchCheckOptions,
   type WatchEventRecord,
   type WatchRecord,
   type WatchRequestRecord,

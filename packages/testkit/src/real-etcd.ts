@@ -1,23 +1,5 @@
-// Shorthands for a StoreCluster of the `etcd` on the PATH.
-import assert from 'node:assert';
-import type { ChildProcess } from 'node:child_process';
 import { runProgram } from './process-cluster.ts';
 import { StoreCluster } from './store-cluster.ts';
-
-/** A single-member `etcd` with an empty data directory, for comparisons with upstream. */
-export interface RealEtcd extends AsyncDisposable {
-  readonly name: string;
-  readonly clientUrl: string;
-  readonly process: ChildProcess;
-}
-
-/** Starts etcd and waits until it leads. */
-export async function startRealEtcd(options: { readonly args?: readonly string[] } = {}): Promise<RealEtcd> {
-  const cluster = await StoreCluster.start({ kind: 'etcd', size: 1, flags: options.args ?? [] });
-  const { name, clientUrl, child } = cluster.member('a');
-  assert(child !== undefined, 'the member is started');
-  return { name, clientUrl, process: child, [Symbol.asyncDispose]: async () => await cluster[Symbol.asyncDispose]() };
-}
 
 /** Three members of etcd, restored from a snapshot. They require TLS client certificates. */
 export class RealEtcdCluster implements AsyncDisposable {

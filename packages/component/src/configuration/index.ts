@@ -14,7 +14,7 @@ export { decodeText, EncodingError } from './decode-text.ts';
 export { readText } from './read-file.ts';
 export { jsonSchema, type NamedSchema, type Schema, type ValueOf } from './json-schema.ts';
 export { fieldError, unsupportedValue, validate } from './validate.ts';
-export { decodeYaml, splitYamlDocuments, type DecodedYaml } from './yaml-decoder.ts';
+export { decodeYaml, splitYamlDocuments } from './yaml-decoder.ts';
 export { editYaml } from './yaml-editor.ts';
 export { encodeYaml } from './yaml-encoder.ts';
 export { DEPTH_MAX, YamlError } from './yaml-parser.ts';

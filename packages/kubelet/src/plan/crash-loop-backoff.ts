@@ -14,14 +14,7 @@ interface Entry {
  * delay. Pure: the time is an argument.
  */
 export class CrashLoopBackoff {
-  readonly #baseMs: number;
-  readonly #maxMs: number;
   readonly #entries = new Map<string, Entry>();
-
-  constructor(options: { readonly baseMs?: number; readonly maxMs?: number } = {}) {
-    this.#baseMs = options.baseMs ?? BACKOFF_BASE_MS;
-    this.#maxMs = options.maxMs ?? BACKOFF_MAX_MS;
-  }
 
   /** The current backoff after a failure at `endedAt`, and when it expires; undefined if a retry is allowed now. */
   check(key: string, endedAt: number, now: number): { readonly backoffMs: number; readonly until: number } | undefined {
@@ -36,8 +29,8 @@ export class CrashLoopBackoff {
     const entry = this.#entries.get(key);
     const backoffMs =
       entry === undefined || this.#isExpired(entry, endedAt)
-        ? this.#baseMs
-        : Math.min(this.#maxMs, entry.backoffMs * 2);
+        ? BACKOFF_BASE_MS
+        : Math.min(BACKOFF_MAX_MS, entry.backoffMs * 2);
     this.#entries.set(key, { backoffMs, updatedAt: now });
   }
 
@@ -52,7 +45,7 @@ export class CrashLoopBackoff {
   }
 
   #isExpired(entry: Entry, at: number): boolean {
-    return at - entry.updatedAt > this.#maxMs * 2;
+    return at - entry.updatedAt > BACKOFF_MAX_MS * 2;
   }
 }
 
