@@ -196,6 +196,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/naru/port-base',
   '@naru/node/host-paths',
   '@naru/node/machine-memory',
+  '@naru/node/processes',
   '@naru/node/run-program',
   '@naru/testing-core/calls',
   '@naru/testing-core/worker',

@@ -59,8 +59,6 @@ const directUsers: Readonly<Record<string, readonly string[]>> = {
     'node/machine.ts',
     'pod/pod-cgroups.ts',
     'pod/static-pods.ts',
-    'runtime/process/proc-stat.ts',
-    'runtime/process/process-usage.ts',
     'server/system-logs.ts',
   ],
 };

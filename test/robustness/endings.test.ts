@@ -11,7 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, ProcessCluster, SeededRandom } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { scaled, testSeed } from '@naru/testkit/scale';
-import { signalProcess } from '../../packages/naru/src/process/process-table.ts';
+import { sendSignal } from '@naru/node/processes';
 import { processesOf, runStubbornPod } from '../e2e/life-cycle/leftovers.ts';
 
 const commands = ['first up', 'up', 'up --detach', 'down', 'upgrade', 'restore'] as const;
@@ -69,7 +69,7 @@ async function interrupt([name = '', ...rest]: readonly string[], fault: Fault, 
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()));
   await delay(afterMs);
   if (fault === 'deletion') await eventually(async () => await rm(cluster.dataDir, { recursive: true, force: true }));
-  else signalProcess(group, fault);
+  else sendSignal(group, fault);
   const hasEnded = (): boolean => (child.exitCode ?? child.signalCode) !== null;
   // Without a terminal it ignores SIGHUP. A deletion before its first write is none.
   const mayGoOn = (): boolean =>

@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { readProcStat } from '../src/runtime/process/proc-stat.ts';
+import { readProcessStat } from '@naru/node/processes';
 import type { ContainerConfig, ContainerEvent } from '../src/runtime-service.ts';
 import { containerConfig, exited, logLines, PATH, processesWith, runtimeFixture } from './support/runtime-fixture.ts';
 
@@ -116,7 +116,7 @@ await t.test('stopping signals the main process, waits, and kills the remaining 
   const { logPath } = await runtime.containerStatus(stubborn.id);
   await eventually(() => existsSync(logPath) && logLines(logPath).includes('stdout F ready'));
   const child = Number(logLines(logPath)[0]?.split(' ')[2]);
-  t.ok(readProcStat(child) !== undefined);
+  t.ok(readProcessStat(child) !== undefined);
   const before = performance.now();
   await runtime.stopContainer(stubborn.id, { timeoutSeconds: 0.3 });
   t.ok(performance.now() - before >= 290, 'it had its grace period');

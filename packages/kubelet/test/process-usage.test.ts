@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import t from '@naru/testkit/tap';
-import { readProcStat } from '../src/runtime/process/proc-stat.ts';
+import { readProcessStat } from '@naru/node/processes';
 import { ProcessUsage } from '../src/runtime/process/process-usage.ts';
 
 await t.test("a process pod's memory is right on a kernel with 16 KiB pages", async (t) => {
-  const own = readProcStat(process.pid) ?? assert.fail();
+  const own = readProcessStat(process.pid) ?? assert.fail();
   const files: Readonly<Record<string, string>> = {
     [`/proc/${own.pid}/stat`]: fs.readFileSync('/proc/self/stat', 'latin1'),
     [`/proc/${own.pid}/statm`]: '900 96 32 1 0 100 0\n',

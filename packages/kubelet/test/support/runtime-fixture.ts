@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { silentLogger, systemClock, type Clock } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import type { Test } from '@naru/testkit/tap';
+import { readProcessStat } from '@naru/node/processes';
 import { parseLogEntry } from '../../src/log/cri-log.ts';
 import { LoopbackNetwork } from '../../src/runtime/process/loopback-network.ts';
-import { isAlive, readProcStat } from '../../src/runtime/process/proc-stat.ts';
+import { isAlive } from '../../src/runtime/process/proc-stat.ts';
 import { ProcessRuntime } from '../../src/runtime/process/process-runtime.ts';
 import type { ContainerConfig, PodSandboxConfig } from '../../src/runtime-service.ts';
 import { VolumeAccess } from '../../src/volume/access/volume-access.ts';
@@ -104,7 +105,7 @@ export function processesWith(entry: string): number[] {
     .map(Number)
     .filter((pid) => {
       try {
-        const stat = readProcStat(pid);
+        const stat = readProcessStat(pid);
         return stat !== undefined && isAlive(stat) && readFileSync(`/proc/${pid}/environ`, 'latin1').includes(entry);
       } catch {
         return false;

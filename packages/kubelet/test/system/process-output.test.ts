@@ -6,8 +6,8 @@ import { gunzipSync } from 'node:zlib';
 import { silentLogger } from '@naru/component';
 import { eventually, FastForwardClock, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { readProcessStat } from '@naru/node/processes';
 import { LogManager } from '../../src/log/log-manager.ts';
-import { readProcStat } from '../../src/runtime/process/proc-stat.ts';
 import { containerConfig, exited, logLines, processesWith, runtimeFixture } from '../support/runtime-fixture.ts';
 
 const MIB = 2 ** 20;
@@ -88,7 +88,7 @@ await t.test('a process that has escaped its container cannot keep writing to th
   container.go();
   await eventually(() => container.has('drained'));
   const pid = Number(readFileSync(join(container.own, 'root', 'escaped'), 'latin1'));
-  await eventually(() => (readProcStat(pid)?.state ?? 'Z') === 'Z');
+  await eventually(() => (readProcessStat(pid)?.state ?? 'Z') === 'Z');
   await exited(container.runtime, container.id);
   t.ok(sizeOf(container.logPath) + container.backlog() < 5 * MIB);
   await container.runtime[Symbol.asyncDispose]();

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { eventually, FastForwardClock, settle } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { readProcStat } from '../../src/runtime/process/proc-stat.ts';
+import { readProcessStat } from '@naru/node/processes';
 import type { ProcessRuntime } from '../../src/runtime/process/process-runtime.ts';
 import { containerConfig, exited, logLines, PATH, processesWith, runtimeFixture } from '../support/runtime-fixture.ts';
 
@@ -59,7 +59,7 @@ await t.test('a reused pid is not mistaken for the container', async (t) => {
   const pidPath = join(dir, 'reuse', 'containers', id, 'pid');
   const line = readFileSync(pidPath, 'latin1');
   const self = readFileSync(`/proc/${process.pid}/stat`, 'latin1');
-  const ticks = String(readProcStat(process.pid)?.startTicks);
+  const ticks = String(readProcessStat(process.pid)?.startTicks);
   writeFileSync(pidPath, self.replace(` ${ticks} `, ' 1 '));
   const reopened = await openRuntime('reuse');
   const status = await exited(reopened.runtime, id);
@@ -144,7 +144,7 @@ await t.test('a container whose start times out never starts', async (t) => {
   clock.skip(11_000);
   t.match(await failure, { code: 'start-failed', message: /timed out/u });
   resume();
-  await eventually(() => readProcStat(pid()) === undefined);
+  await eventually(() => readProcessStat(pid()) === undefined);
   await eventually(() => processesWith(join(dir, 'late')).length === 0);
   await runtime[Symbol.asyncDispose]();
 });

@@ -3,9 +3,10 @@
  * derive from the port base or the node name, which several directories can share. A copied directory has the same files too, so
  * a directory is identified by its inode, which survives a rename.
  */
-import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { processIds, readProcessFile } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
 import { shellWord } from '../base/shell.ts';
 import { findLostRange, onlyRanges } from '../spec/address-ranges.ts';
@@ -77,12 +78,12 @@ function runDirOfDataDir(dataDir: string): string | undefined {
  * directory of a supervised process.
  */
 function findRunning(runDir: string): Directory | undefined {
-  for (const pid of readdirSync('/proc').filter((each) => /^\d+$/u.test(each))) {
+  for (const pid of processIds()) {
     const cwd = `/proc/${pid}/cwd`;
-    const args = attempt(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
+    const args = readProcessFile(pid, 'cmdline');
     if (!/--(?:kubeconfig|etcd-servers|initial-cluster|config)\b|\/compact\b/u.test(args)) continue;
     const table = (): readonly { pid: number }[] => readJson(join(cwd, files.processes)) as { pid: number }[];
-    if (attempt(() => table().some((each) => each.pid === Number(pid))) !== true) continue;
+    if (attempt(() => table().some((each) => each.pid === pid)) !== true) continue;
     // Compare inodes too: a process in a container on this host can have a run directory with the same path.
     if (runDirOfDataDir(cwd) === runDir && idOf(`/proc/${pid}/root${runDir}`) === idOf(runDir))
       return { path: attempt(() => readlinkSync(cwd)) ?? cwd, id: idOf(cwd) };

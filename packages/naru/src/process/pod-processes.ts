@@ -1,8 +1,8 @@
 /** Finds process pods without the kubelet's records, which are lost with a deleted data directory. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { readOrEmpty } from '@naru/node';
-import { killAndWait, listProcesses, sharesMounts, type ProcessRecord } from './process-table.ts';
+import { otherProcesses, readProcessFile } from '@naru/node/processes';
+import { killAndWait, sharesMounts, type ProcessRecord } from './process-table.ts';
 
 /** The kubelet gives each container, and its shim, a variable with the container's directory. The inner group is the data directory. */
 const MARK = /\0NARU_(?:SHIM|ROOT)=(([^\0]*)\/[^/\0]+\/runtime\/containers\/[\da-f]{64})/u;
@@ -13,10 +13,10 @@ const SCANS_MAX = 10;
 export function findPodProcesses(dataDir: string): readonly ProcessRecord[] {
   const found = new Map<number, ProcessRecord>();
   // Oldest first: a program that has replaced its environment is known by its parent or its session leader.
-  for (const { pid, parent, session, startTime } of listProcesses()) {
-    const [, marked, owner] = MARK.exec(`\0${readOrEmpty(`/proc/${pid}/environ`)}`) ?? [];
+  for (const { pid, parent, session, startTicks } of otherProcesses()) {
+    const [, marked, owner] = MARK.exec(`\0${readProcessFile(pid, 'environ')}`) ?? [];
     const name = owner === dataDir && sharesMounts(pid) ? marked : (found.get(parent) ?? found.get(session))?.name;
-    if (name !== undefined) found.set(pid, { name, pid, startTime });
+    if (name !== undefined) found.set(pid, { name, pid, startTime: String(startTicks) });
   }
   return [...found.values()];
 }

@@ -3,7 +3,8 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { openLog } from '@naru/component';
-import { isRunning, signalProcess, zombieStatus, type ProcessRecord } from './process-table.ts';
+import { sendSignal } from '@naru/node/processes';
+import { isRunning, zombieStatus, type ProcessRecord } from './process-table.ts';
 
 export interface ProcessHandle {
   /** Undefined if the process could not be spawned. */
@@ -82,7 +83,7 @@ export function adoptedHandle(record: ProcessRecord): ProcessHandle {
         clearInterval(timer);
         timer = setInterval(poll, EXITING_POLL_MS);
       }
-      return isRunning(record) && signalProcess(record.pid, signal);
+      return isRunning(record) && sendSignal(record.pid, signal);
     },
     unref: () => clearInterval(timer),
   };

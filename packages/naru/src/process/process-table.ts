@@ -1,9 +1,17 @@
 /** Persists the PIDs of supervised processes, so that a later command can adopt or kill them. */
-import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
+import { realpathSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { writeDurably } from '@naru/component';
+import {
+  otherProcesses,
+  readProcessFile,
+  readProcessLink,
+  readProcessStat,
+  runningProcess,
+  sendSignal,
+} from '@naru/node/processes';
 import { files } from '../spec/data-dir-layout.ts';
 import { ps, psSync } from './ps.ts';
 
@@ -21,27 +29,8 @@ const hasProc = process.platform === 'linux';
 const KILL_POLL_MS = 20;
 const KILL_TIMEOUT_MS = 5_000;
 
-/** The fields of /proc/PID/stat from the third on; undefined when there is no such process. */
-function readStat(pid: number): readonly string[] | undefined {
-  let line: string;
-  try {
-    line = readFileSync(`/proc/${pid}/stat`, 'utf8');
-  } catch {
-    return undefined;
-  }
-  // The command name, in parentheses, may hold spaces and parentheses.
-  return line.slice(line.lastIndexOf(')') + 2).split(' ');
-}
-
-/** Like `readStat`, but undefined for a zombie too. */
-function processStat(pid: number): readonly string[] | undefined {
-  const fields = readStat(pid);
-  // The main thread becomes a zombie first. The sockets and file locks are released when the other threads have exited.
-  return fields?.[0] === 'Z' && Number(fields[17]) <= 1 ? undefined : fields;
-}
-
 function startTimeOf(pid: number): string | undefined {
-  return hasProc ? processStat(pid)?.[19] : psSync(pid)?.startTime;
+  return hasProc ? runningProcess(pid)?.startTicks.toString() : psSync(pid)?.startTime;
 }
 
 /** Undefined when there is no such process, or only a zombie. */
@@ -51,35 +40,21 @@ export async function processStartTime(pid: number): Promise<string | undefined>
 
 export async function residentKiB(pid: number): Promise<number | undefined> {
   if (!hasProc) return (await ps(pid))?.residentKiB;
-  const status = await readFile(`/proc/${pid}/status`, 'utf8').catch(() => '');
-  const kib = /^VmRSS:\s+(\d+) kB$/mu.exec(status)?.[1];
+  const kib = /^VmRSS:\s+(\d+) kB$/mu.exec(readProcessFile(pid, 'status'))?.[1];
   return kib === undefined ? undefined : Number(kib);
 }
 
 export const isRunning = ({ pid, startTime }: ProcessRecord): boolean => startTimeOf(pid) === startTime;
 
-/** Also true for a zombie. */
-export const isChildOf = (parent: number, pid: number): boolean => readStat(pid)?.[1] === String(parent);
-
 /** The status that waitpid(2) would report, if the process is a zombie and a child of `parent`. */
 export function zombieStatus(parent: number, pid: number): number | undefined {
-  const fields = readStat(pid);
-  return fields?.[0] === 'Z' && fields[1] === String(parent) ? Number(fields[49]) : undefined;
+  const stat = readProcessStat(pid);
+  return stat?.hasExited === true && stat.parent === parent ? stat.waitStatus : undefined;
 }
 
 /** Whether the process is stopped by SIGSTOP. */
 export const isPaused = (pid: number): boolean =>
-  hasProc ? processStat(pid)?.[0] === 'T' : psSync(pid)?.isPaused === true;
-
-/** @returns whether the signal was sent */
-export function signalProcess(pid: number, name: NodeJS.Signals | 0): boolean {
-  try {
-    process.kill(pid, name);
-    return true;
-  } catch {
-    return false;
-  }
-}
+  hasProc ? readProcessStat(pid)?.state === 'T' : psSync(pid)?.isPaused === true;
 
 async function directoryId(path: string): Promise<string> {
   const { dev, ino } = await stat(path, { bigint: true });
@@ -108,32 +83,8 @@ async function readProcessTable(path: string): Promise<readonly ProcessRecord[]>
   return findByLogs(dirname(path));
 }
 
-interface ListedProcess extends Pick<ProcessRecord, 'pid' | 'startTime'> {
-  readonly parent: number;
-  readonly session: number;
-}
-
-/** All other processes, oldest first. Empty without /proc. */
-export function listProcesses(): readonly ListedProcess[] {
-  const listed = (hasProc ? readdirSync('/proc') : []).map(Number).flatMap((pid) => {
-    const fields = Number.isInteger(pid) && pid !== process.pid ? processStat(pid) : undefined;
-    if (fields === undefined) return [];
-    return { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: fields[19] ?? '' };
-  });
-  return listed.sort((a, b) => Number(a.startTime) - Number(b.startTime) || a.pid - b.pid);
-}
-
 /** What /proc appends to the link to a deleted file. */
 export const DELETED = ' (deleted)';
-
-/** The target of a link in /proc/PID; empty if it cannot be read. */
-export function linkOf(pid: number, name: string): string {
-  try {
-    return readlinkSync(`/proc/${pid}/${name}`);
-  } catch {
-    return '';
-  }
-}
 
 /** A path as /proc shows it. Its end need not exist. */
 export function resolvedPath(path: string): string {
@@ -145,15 +96,16 @@ export function resolvedPath(path: string): string {
 }
 
 /** Whether a path means the same to the process. A cluster in a container may have the path of one on the host. */
-export const sharesMounts = (pid: number): boolean => linkOf(pid, 'ns/mnt') === linkOf(process.pid, 'ns/mnt');
+export const sharesMounts = (pid: number): boolean =>
+  readProcessLink(pid, 'ns/mnt') === readProcessLink(process.pid, 'ns/mnt');
 
 /** Finds the supervised processes without the table. Each is a session leader whose stdout is a log in the data directory. */
 export function findByLogs(dataDir: string): readonly ProcessRecord[] {
   const logs = resolvedPath(join(dataDir, files.logs));
-  return listProcesses().flatMap(({ pid, session, startTime }) => {
-    const output = session === pid ? linkOf(pid, 'fd/1') : '';
+  return otherProcesses().flatMap(({ pid, session, startTicks }) => {
+    const output = session === pid ? readProcessLink(pid, 'fd/1') : '';
     const name = basename(basename(output, DELETED), '.log');
-    return dirname(output) === logs && name !== 'supervisor' ? { name, pid, startTime } : [];
+    return dirname(output) === logs && name !== 'supervisor' ? { name, pid, startTime: String(startTicks) } : [];
   });
 }
 
@@ -166,7 +118,7 @@ async function runsIn(dataDir: string, { pid, directory }: ProcessRecord): Promi
     return (await directoryId(dataDir)) === (directory ?? (await directoryId(`/proc/${pid}/cwd`)));
   } catch {
     // /proc/PID/cwd is unreadable if the program has file capabilities. Look for the data directory in its arguments instead.
-    return (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`=${dataDir}/`);
+    return readProcessFile(pid, 'cmdline').includes(`=${dataDir}/`);
   }
 }
 
@@ -192,7 +144,7 @@ export async function killLeftovers(path: string): Promise<string[]> {
 
 /** @returns the names of the killed processes */
 export async function killAndWait(records: readonly ProcessRecord[]): Promise<string[]> {
-  const left = records.filter(({ pid }) => signalProcess(pid, 'SIGKILL'));
+  const left = records.filter(({ pid }) => sendSignal(pid, 'SIGKILL'));
   for (const each of left)
     for (let waited = 0; waited < KILL_TIMEOUT_MS && isRunning(each); waited += KILL_POLL_MS) await delay(KILL_POLL_MS);
   return left.map(({ name }) => name);

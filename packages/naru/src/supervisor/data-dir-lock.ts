@@ -1,8 +1,9 @@
 /** The lock that a supervisor, or a command that changes a stopped cluster, holds on the data directory. */
-import { mkdir, readdir, readFile, rmdir, stat } from 'node:fs/promises';
+import { mkdir, rmdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { DirectoryInUseError, lockDirectory } from '@naru/component';
+import { descriptorsOf, otherProcesses, readProcessFile } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
 import { ControlClient } from './control-client.ts';
 import { endDeletedCluster, markIfRecreated } from './deleted-data-dir.ts';
@@ -15,11 +16,9 @@ const POLL_MS = 100;
 export async function findLockHolder(dataDir: string): Promise<number | undefined> {
   const directory = await stat(dataDir).catch(() => undefined);
   if (directory === undefined) return undefined;
-  for (const pid of (await readdir('/proc').catch(() => [])).map(Number).filter(Number.isInteger)) {
-    if (pid === process.pid) continue;
-    for (const fd of await readdir(`/proc/${pid}/fdinfo`).catch(() => [])) {
-      const info = await readFile(`/proc/${pid}/fdinfo/${fd}`, 'utf8').catch(() => '');
-      const file = /^lock:.* FLOCK /mu.test(info)
+  for (const { pid } of otherProcesses()) {
+    for (const fd of descriptorsOf(pid)) {
+      const file = /^lock:.* FLOCK /mu.test(readProcessFile(pid, `fdinfo/${fd}`))
         ? await stat(`/proc/${pid}/fd/${fd}`).catch(() => undefined)
         : undefined;
       if (file?.ino === directory.ino && file.dev === directory.dev) return pid;

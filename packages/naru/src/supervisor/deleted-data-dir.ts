@@ -1,20 +1,12 @@
 /** Ends a cluster whose data directory was deleted under it. Its processes would hold their ports and addresses forever. */
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { readOrEmpty } from '@naru/node';
+import { descriptorsOf, otherProcesses, readProcessFile, readProcessLink } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
 import { killPodProcesses } from '../process/pod-processes.ts';
-import {
-  DELETED,
-  findByLogs,
-  killAndWait,
-  linkOf,
-  listProcesses,
-  resolvedPath,
-  sharesMounts,
-} from '../process/process-table.ts';
+import { DELETED, findByLogs, killAndWait, resolvedPath, sharesMounts } from '../process/process-table.ts';
 import { removeUnclaimed } from '../state/data-dir.ts';
 import { kindOf } from '../state/saved-options.ts';
 
@@ -59,19 +51,14 @@ export function onDeletion(dataDir: string, file: string, deleted: () => void): 
 function locksDeleted(pid: number, dataDir: string): boolean {
   const target = resolvedPath(dataDir) + DELETED;
   const isLock = (fd: string): boolean =>
-    linkOf(pid, `fd/${fd}`) === target && readOrEmpty(`/proc/${pid}/fdinfo/${fd}`).includes(' FLOCK ');
-  try {
-    return readdirSync(`/proc/${pid}/fd`).some(isLock);
-  } catch {
-    // It has exited, or belongs to another user.
-    return false;
-  }
+    readProcessLink(pid, `fd/${fd}`) === target && readProcessFile(pid, `fdinfo/${fd}`).includes(' FLOCK ');
+  return descriptorsOf(pid).some(isLock);
 }
 
 /** @returns whether a command still held the lock of the deleted directory */
 async function waitForLockHolders(dataDir: string): Promise<boolean> {
   const deadline = performance.now() + STOP_WAIT_MS;
-  const holders = listProcesses().filter(({ pid }) => locksDeleted(pid, dataDir));
+  const holders = otherProcesses().filter(({ pid }) => locksDeleted(pid, dataDir));
   for (const { pid } of holders)
     for (; locksDeleted(pid, dataDir); await delay(POLL_MS))
       if (performance.now() > deadline)
@@ -92,7 +79,9 @@ export async function endDeletedCluster(dataDir: string): Promise<boolean> {
   const isMarked = existsSync(marker);
   if (isMarked) await rm(marker, { force: true });
   if (kindOf(dataDir) !== undefined) return wasLocked;
-  const orphans = findByLogs(dataDir).filter(({ pid }) => sharesMounts(pid) && linkOf(pid, 'cwd').endsWith(DELETED));
+  const orphans = findByLogs(dataDir).filter(
+    ({ pid }) => sharesMounts(pid) && readProcessLink(pid, 'cwd').endsWith(DELETED),
+  );
   await killAndWait(orphans);
   const hadPods = await killPodProcesses(dataDir, 'unrecorded');
   if (isMarked || orphans.length > 0) await removeUnclaimed(dataDir);

@@ -1,11 +1,11 @@
 /** Replaces the supervisor's code with another version's. The process ID stays, so a terminal or a service manager notices nothing. */
-import { readdir } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { runProgram } from '@naru/node';
+import { otherProcesses, readProcessStat } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
 import { COMPACT } from '../process/compact-process.ts';
 import { adoptedHandle, STOP_GRACE_MS, terminate } from '../process/process-handle.ts';
-import { findLeftovers, isChildOf, zombieStatus } from '../process/process-table.ts';
+import { findLeftovers } from '../process/process-table.ts';
 
 /** The body of `POST /handover`. The new version writes it, and all earlier ones must understand it. */
 export interface Successor {
@@ -46,9 +46,7 @@ export async function checkSuccessor({ program }: Successor, env: NodeJS.Process
 export async function waitForCommands(dataDir: string): Promise<void> {
   for (const deadline = performance.now() + COMMANDS_WAIT_MS; performance.now() < deadline;) {
     const supervised = new Set((await findLeftovers(dataDir)).map(({ pid }) => pid));
-    const isCommand = (pid: number): boolean =>
-      !supervised.has(pid) && isChildOf(process.pid, pid) && zombieStatus(process.pid, pid) === undefined;
-    if (!(await readdir('/proc').catch(() => [])).map(Number).filter(Number.isInteger).some(isCommand)) return;
+    if (!otherProcesses().some(({ pid, parent }) => parent === process.pid && !supervised.has(pid))) return;
     await delay(COMMANDS_POLL_MS);
   }
 }
@@ -73,7 +71,7 @@ export async function reapCompactCluster(
 ): Promise<void> {
   const records = await findLeftovers(dataDir);
   const compact = records.find(({ name }) => name === COMPACT);
-  if (compact === undefined || !isChildOf(process.pid, compact.pid)) return;
+  if (compact === undefined || readProcessStat(compact.pid)?.parent !== process.pid) return;
   await waitForCommands(dataDir);
   // The table lists a node's containerd before its kubelet. The API stops last, which keeps its outage short.
   for (const each of [...records.filter((record) => record !== compact).toReversed(), compact])

@@ -1,8 +1,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeDurablySync } from '@naru/component';
+import { parseProcessStat } from '@naru/node/processes';
 import type { ContainerConfig, PodSandboxConfig } from '../../runtime-service.ts';
-import { parseProcStat, type ProcessIdentity } from './proc-stat.ts';
+import type { ProcessIdentity } from './proc-stat.ts';
 
 /** A sandbox on disk: `sandboxes/ID.json`. */
 export interface SandboxRecord {
@@ -58,7 +59,7 @@ function readLine(path: string): { readonly line: string; readonly timeMs: numbe
 
 export function readStarted(dir: string): { readonly identity: ProcessIdentity; readonly at: number } | undefined {
   const read = readLine(join(dir, 'pid'));
-  const stat = read === undefined ? undefined : parseProcStat(read.line);
+  const stat = read === undefined ? undefined : parseProcessStat(read.line);
   return read === undefined || stat === undefined
     ? undefined
     : { identity: { pid: stat.pid, startTicks: stat.startTicks }, at: read.timeMs };

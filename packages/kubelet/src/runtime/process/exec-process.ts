@@ -4,9 +4,10 @@ import { rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from '@naru/component';
+import { readProcessStat } from '@naru/node/processes';
 import { RuntimeError } from '../../errors.ts';
 import type { ExecProcess } from '../../runtime-service.ts';
-import { killLeftovers, readProcStat } from './proc-stat.ts';
+import { killLeftovers } from './proc-stat.ts';
 import { TerminalResizer } from './terminal-size.ts';
 import { withoutBlocking, type Invocation } from './container-program.ts';
 import type { VolumeAccess } from '../../volume/access/volume-access.ts';
@@ -73,7 +74,7 @@ async function started(
   const { stdin, stdout, stderr, pid } = child;
   if (stdin === null || stdout === null || stderr === null || pid === undefined)
     throw new RuntimeError('internal', 'the process has no pipes');
-  const identity = readProcStat(pid) ?? { pid, startTicks: 0 };
+  const identity = readProcessStat(pid) ?? { pid, startTicks: 0 };
   // The process may exit before it has read all input.
   stdin.on('error', () => undefined);
   const exited = new Promise<number>((resolve) => {

@@ -1,5 +1,5 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { readProcStat, type ProcessIdentity } from './proc-stat.ts';
+import { processIds, readProcessFile, readProcessStat } from '@naru/node/processes';
+import type { ProcessIdentity } from './proc-stat.ts';
 
 /** USER_HZ is 100 on every architecture that Node.js supports. */
 const NANOSECONDS_PER_TICK = 1e9 / 100;
@@ -20,8 +20,8 @@ export class ProcessUsage {
   read(leaders: ReadonlyMap<string, ProcessIdentity>): ReadonlyMap<string, Usage> {
     const idBySession = new Map([...leaders].map(([id, { pid }]) => [pid, id]));
     const found = new Map([...leaders.keys()].map((id) => [id, { ticks: 0, bytes: 0 }]));
-    for (const entry of leaders.size === 0 ? [] : readdirSync('/proc')) {
-      const stat = /^\d+$/u.test(entry) ? readProcStat(Number(entry)) : undefined;
+    for (const pid of leaders.size === 0 ? [] : processIds()) {
+      const stat = readProcessStat(pid);
       const id = idBySession.get(stat?.session ?? 0);
       const usage = found.get(id ?? '');
       if (stat === undefined || id === undefined || usage === undefined) continue;
@@ -42,12 +42,7 @@ export class ProcessUsage {
 
 /** A process's anonymous resident memory. File-backed pages are excluded, since programs and libraries are shared. */
 function ownBytes(pid: number): number {
-  try {
-    // Unlike statm, status does not count in pages, whose size differs between kernels.
-    const [, kib = 0] = /^RssAnon:\s+(\d+) kB$/mu.exec(readFileSync(`/proc/${pid}/status`, 'latin1')) ?? [];
-    return Number(kib) * 1024;
-  } catch {
-    // The process has exited.
-    return 0;
-  }
+  // Unlike statm, status does not count in pages, whose size differs between kernels.
+  const [, kib = 0] = /^RssAnon:\s+(\d+) kB$/mu.exec(readProcessFile(pid, 'status')) ?? [];
+  return Number(kib) * 1024;
 }

@@ -3,10 +3,11 @@ import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
+import { environmentOf, processIds } from '@naru/node/processes';
 import { POD_LOGS_DIRECTORY } from '../../log/log-path.ts';
 import { readJson, readStarted, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
 import { unlinkRelocated } from './mount-links.ts';
-import { hasEnvironmentEntry, killLeftovers } from './proc-stat.ts';
+import { killLeftovers } from './proc-stat.ts';
 import type { VolumeAccess } from '../../volume/access/volume-access.ts';
 
 /** A `bootId` that matches no PID namespace: the runtime treats the record as after a reboot, and never uses its pids. */
@@ -80,8 +81,9 @@ function isSameFile(a: string, b: string): boolean {
 /** Kills a container only if its shim's working directory is `dir`, which holds after a rename but not for a copy. */
 function killOwnProcesses(dir: string, recordedDir: string): void {
   const shimMark = `NARU_SHIM=${recordedDir}`;
-  const isOwnShim = (pid: number): boolean => isSameFile(`/proc/${pid}/cwd`, dir) && hasEnvironmentEntry(pid, shimMark);
-  if (!readdirSync('/proc').map(Number).filter(Number.isInteger).some(isOwnShim)) return;
+  const isOwnShim = (pid: number): boolean =>
+    isSameFile(`/proc/${pid}/cwd`, dir) && environmentOf(pid).includes(shimMark);
+  if (!processIds().some(isOwnShim)) return;
   killLeftovers(readStarted(dir)?.identity, `NARU_ROOT=${join(recordedDir, 'root')}`);
   killLeftovers(undefined, shimMark);
 }

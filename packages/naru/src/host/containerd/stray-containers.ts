@@ -2,11 +2,12 @@
  * Kills containers that remain after a node's pods were stopped and its containerd has exited. CRI does not list them: they are
  * sandboxes whose creation was interrupted, or containers started with `ctr`.
  */
-import { globSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { globSync, rmSync, statSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { slicePath, unmountTree } from '@naru/node';
+import { processIds, readProcessFile, readProcessStat, sendSignal } from '@naru/node/processes';
 import { namespaceFile } from '../../spec/container-network.ts';
 
 const POLL_MS = 50;
@@ -19,17 +20,8 @@ interface Nodes {
   readonly cgroup: string;
 }
 
-/** Reads /proc/PID/FILE; empty if the process has exited. */
-function read(pid: string, file: string): string {
-  try {
-    return readFileSync(`/proc/${pid}/${file}`, 'utf8');
-  } catch {
-    return '';
-  }
-}
-
-function isShim(pid: string, { runFolder }: Nodes): boolean {
-  const [program = '', ...args] = read(pid, 'cmdline').split('\0');
+function isShim(pid: number, { runFolder }: Nodes): boolean {
+  const [program = '', ...args] = readProcessFile(pid, 'cmdline').split('\0');
   if (!program.includes('containerd-shim') || !args.some((each) => each.startsWith(`${runFolder}/`))) return false;
   // Compare inodes too: a node in a container on this host may have a run directory with the same path.
   try {
@@ -40,17 +32,11 @@ function isShim(pid: string, { runFolder }: Nodes): boolean {
   }
 }
 
-function isInPod(pid: string, { cgroup }: Nodes): boolean {
-  const own = read(pid, 'cgroup');
-  return [cgroup, slicePath(cgroup)].some((each) => own.includes(`:${each}/`)) && read(pid, 'cmdline') !== '';
-}
-
-function kill(pid: string): void {
-  try {
-    process.kill(Number(pid), 'SIGKILL');
-  } catch {
-    // The process has already exited.
-  }
+function isInPod(pid: number, { cgroup }: Nodes): boolean {
+  const own = readProcessFile(pid, 'cgroup');
+  return (
+    [cgroup, slicePath(cgroup)].some((each) => own.includes(`:${each}/`)) && readProcessFile(pid, 'cmdline') !== ''
+  );
 }
 
 /**
@@ -78,18 +64,20 @@ export async function killStrayContainers(nodes: Nodes): Promise<void> {
 /** Kills the nodes' containerd shims, their children and every process in the pod cgroups, and waits for them to exit. */
 async function killProcesses(nodes: Nodes): Promise<void> {
   for (let waited = 0; waited < TIMEOUT_MS; waited += POLL_MS) {
-    const all = readdirSync('/proc').filter((each) => /^\d+$/u.test(each));
+    const all = processIds();
     const shims = all.filter((pid) => isShim(pid, nodes));
-    const isOfShim = (pid: string): boolean => shims.includes(/^PPid:\s(\d+)/mu.exec(read(pid, 'status'))?.[1] ?? '');
+    const isOfShim = (pid: number): boolean => shims.includes(readProcessStat(pid)?.parent ?? 0);
     const contained = all.filter((pid) => isInPod(pid, nodes) || isOfShim(pid));
     if (shims.length + contained.length === 0) return;
     // Delete each shim's socket individually, because all runtimes on the host share that directory.
     for (const pid of shims) {
       const [socket] =
-        /\/run\/containerd\/s\/\w+/u.exec(read(pid, 'cwd/address') + read(pid, 'cwd/bootstrap.json')) ?? [];
+        /\/run\/containerd\/s\/\w+/u.exec(
+          readProcessFile(pid, 'cwd/address') + readProcessFile(pid, 'cwd/bootstrap.json'),
+        ) ?? [];
       if (socket !== undefined) rmSync(socket, { force: true });
     }
-    for (const pid of [...contained, ...shims]) kill(pid);
+    for (const pid of [...contained, ...shims]) sendSignal(pid, 'SIGKILL');
     await delay(POLL_MS);
   }
 }

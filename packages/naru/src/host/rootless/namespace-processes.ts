@@ -2,8 +2,9 @@
  * Finds the processes of a cluster that runs without root. They keep its namespaces alive after RootlessKit has exited, so they
  * are recognized by an environment variable that they inherit, not by a PID file.
  */
-import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { environmentOf, processIds, readProcessLink, sendSignal } from '@naru/node/processes';
 import { NotRunningError } from '../../base/errors.ts';
 import { processStartTime } from '../../process/process-table.ts';
 
@@ -30,30 +31,27 @@ export function markerOf(dataDir: string, kind: keyof typeof variables): string 
 }
 
 /** Undefined if the process has exited or is another user's. */
-function attempt<T>(read: () => T): T | undefined {
+export const namespaceOf = (pid: number, type: string): string | undefined =>
+  readProcessLink(pid, `ns/${type}`) || undefined;
+
+function ownerOf(pid: number): number | undefined {
   try {
-    return read();
+    return statSync(`/proc/${pid}`).uid;
   } catch {
     return undefined;
   }
 }
-
-export const namespaceOf = (pid: number, type: string): string | undefined =>
-  attempt(() => readlinkSync(`/proc/${pid}/ns/${type}`));
 
 /** The cluster's processes, oldest first. */
 export async function findClusterProcesses(dataDir: string): Promise<readonly ClusterProcess[]> {
   const markers = (['node', 'rootlesskit'] as const).map((kind) => ({ kind, entry: markerOf(dataDir, kind) }));
   const owner = process.getuid?.() === 0 ? statSync(dataDir).uid : process.getuid?.();
   const kindOf = (pid: number): ClusterProcess['kind'] | undefined => {
-    if (statSync(`/proc/${pid}`).uid !== owner) return undefined;
-    const entries = readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0');
-    return markers.find(({ entry }) => entries.includes(entry))?.kind;
+    const entries = environmentOf(pid);
+    const kind = markers.find(({ entry }) => entries.includes(entry))?.kind;
+    return kind !== undefined && ownerOf(pid) === owner ? kind : undefined;
   };
-  const all = readdirSync('/proc')
-    .filter((each) => /^\d+$/u.test(each))
-    .map(Number)
-    .map((pid) => ({ pid, user: namespaceOf(pid, 'user'), kind: attempt(() => kindOf(pid)) }));
+  const all = processIds().map((pid) => ({ pid, user: namespaceOf(pid, 'user'), kind: kindOf(pid) }));
   const inner = new Set(all.filter(({ kind }) => kind === 'node').map(({ user }) => user));
   for (const each of [namespaceOf(process.pid, 'user'), undefined]) inner.delete(each);
   const found: ClusterProcess[] = [];
@@ -79,7 +77,7 @@ export async function killProcesses(processes: readonly ClusterProcess[]): Promi
     left = left.filter(({ startTime }, i) => startTime === startTimes[i]);
     // RootlessKit exits by itself, and passes the supervisor's exit status on to `naru up`.
     for (const { pid, kind } of left)
-      if (kind !== 'rootlesskit' || waited > EXIT_TIMEOUT_MS / 2) attempt(() => process.kill(pid, 'SIGKILL'));
+      if (kind !== 'rootlesskit' || waited > EXIT_TIMEOUT_MS / 2) sendSignal(pid, 'SIGKILL');
     await delay(POLL_MS);
   }
   return left.map(({ pid }) => `process ${pid} did not exit after SIGKILL`);
