@@ -140,7 +140,7 @@ export const apiserverFlags = {
     type: 'string',
     default: '',
     description:
-      'HOST:PORT on which to serve /metrics, /livez and /readyz without TLS or authentication. It tells apart API servers that share --secure-port.',
+      'HOST:PORT on which to serve /metrics, /memory-budget, /livez and /readyz without TLS or authentication. It tells apart API servers that share --secure-port.',
   },
   'advertise-address': {
     type: 'string',

@@ -14,6 +14,7 @@ import {
   DynamicTls,
   formatHostPort,
   HealthServer,
+  MEMORY_BUDGET_PATH,
   kubernetesVersion,
   pingChecks,
   realTime,
@@ -279,6 +280,8 @@ export class KubeApiserver implements Component {
     this.#http = this.#createHttp(identity, authorizer);
     slowClients.trackServer(this.#http);
     this.#listeners = new Listeners(this.#http.server);
+    const { budget } = this.#stack;
+    const usage = () => ({ status: 200, type: 'application/json', body: JSON.stringify(budget?.usage()) });
     this.#metricsServer =
       config.metricsAddress &&
       new HealthServer({
@@ -286,6 +289,7 @@ export class KubeApiserver implements Component {
         // The API server that this one replaces may still hold the port.
         reusePort: process.platform === 'linux',
         registry: this.#metrics.registry,
+        routes: budget === undefined ? {} : { [MEMORY_BUDGET_PATH]: usage },
         liveChecks: Object.fromEntries(this.#checks('livez')),
         readyChecks: Object.fromEntries(this.#checks('readyz')),
         logger,
@@ -297,6 +301,7 @@ export class KubeApiserver implements Component {
     const nonResources = new NonResourceHandler({
       documents: this.#documents,
       metrics: this.#metrics.registry,
+      budget: this.#stack.budget,
       address: () => formatHostPort({ host: config.advertiseAddress, port: this.#port }),
       checks: (endpoint) => this.#checks(endpoint),
       dumpFlowControl: (path, query) => this.#flowControl.dump(path, query),

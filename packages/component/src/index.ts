@@ -18,6 +18,7 @@ export { batchWrites, joinSockets } from './http/join-sockets.ts';
 export { onUpgrade, STREAM_DRAIN_MS, upgradeResponse } from './http/upgrades.ts';
 export { messageOf } from './message-of.ts';
 export { leaderStatus } from './metrics/leader-election-metrics.ts';
+export { MEMORY_BUDGET_PATH, type BudgetUsage } from './metrics/memory-budget.ts';
 export { PlainHistogram, registerPlainHistograms, registerPlainValues } from './metrics/plain-metrics.ts';
 export { collectProcessMetrics } from './metrics/process-metrics.ts';
 export { checkpointMetrics } from './metrics/registry.ts';

@@ -1,17 +1,18 @@
 import { formatTime, nodes, pods } from '@naru/api';
+import { MEMORY_BUDGET_PATH, type BudgetUsage } from '@naru/component';
 import t from '@naru/testkit/tap';
 import { PodGcController } from '../src/pod-gc/pod-gc-controller.ts';
 import { Running } from './running.ts';
 
 const PERIOD_MS = 20_000;
 
-/** Runs the pod garbage collector against a server that answers `/metrics` with `answer`. */
+/** Runs the pod garbage collector against a server that answers requests for the memory budget with `answer`. */
 async function start(answer: () => readonly [code: number, text: string]): Promise<Running> {
   const running = await Running.start((context) => [new PodGcController(context)]);
   running.server.reactor = ({ path }, response) => {
-    if (path !== '/metrics') return false;
+    if (path !== MEMORY_BUDGET_PATH) return false;
     const [code, text] = answer();
-    response.writeHead(code, { 'content-type': 'text/plain' }).end(text);
+    response.writeHead(code, { 'content-type': code === 200 ? 'application/json' : 'text/plain' }).end(text);
     return true;
   };
   await running.client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'a' } });
@@ -41,7 +42,10 @@ await t.test(
     let usedBytes = 1000;
     await using running = await start(() => [
       200,
-      `naru_object_quota_bytes{storage="memory"} 1000\nnaru_object_quota_used_bytes{storage="memory"} ${usedBytes}\n`,
+      JSON.stringify({
+        memory: { usedBytes, bytesMax: 1000 },
+        disk: { usedBytes: 0, bytesMax: 0 },
+      } satisfies BudgetUsage),
     ]);
     await addPod(running, 'bare', 'Failed', '');
     await addPod(running, 'custom', 'Failed', 'example.com/v1 ReplicaSet');
@@ -61,8 +65,8 @@ await t.test(
 );
 
 for (const [server, answer] of [
-  ['has no budget', [200, 'apiserver_current_inflight_requests 1\n']],
-  ['refuses to serve its metrics', [403, 'forbidden']],
+  ['has no budget', [404, '404 page not found\n']],
+  ['refuses the request', [403, 'forbidden']],
 ] as const)
   await t.test(`pod GC keeps terminated pods, and rarely asks again, if the API server ${server}`, async (t) => {
     let requests = 0;

@@ -2,13 +2,9 @@ import t from '@naru/testkit/tap';
 import { describeMemoryUse, memoryUseOf } from '../src/supervisor/memory-use.ts';
 
 /** Each argument is the usage and the budget, in MiB. */
-function lineOf(memory: readonly [number, number], disk: readonly [number, number] = [0, 0]): string | undefined {
-  const metrics = Object.entries({ memory, disk }).flatMap(([storage, [used, budget]]) => [
-    `naru_object_quota_bytes{storage="${storage}"} ${budget * 2 ** 20}`,
-    `naru_object_quota_used_bytes{storage="${storage}"} ${used * 2 ** 20}`,
-  ]);
-  const use = memoryUseOf(metrics.join('\n'));
-  return use && describeMemoryUse(use);
+function lineOf(memory: readonly [number, number], disk: readonly [number, number] = [0, 0]): string {
+  const usageOf = ([used, budget]: typeof memory) => ({ usedBytes: used * 2 ** 20, bytesMax: budget * 2 ** 20 });
+  return describeMemoryUse(memoryUseOf({ memory: usageOf(memory), disk: usageOf(disk) }));
 }
 
 await t.test('the use of the memory budget is shown, with a warning from 80%', async (t) => {
@@ -19,5 +15,4 @@ await t.test('the use of the memory budget is shown, with a warning from 80%', a
   );
   t.match(lineOf([3, 15], [285, 305]), /nearly full: its objects use 288\.0 of 320\.0 MiB/u, 'large objects count too');
   t.match(lineOf([16, 15]), /^warning: the cluster is full, and refuses new objects/u);
-  t.equal(memoryUseOf('apiserver_request_total 1\n'), undefined);
 });

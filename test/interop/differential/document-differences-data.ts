@@ -42,6 +42,6 @@ export const knownDocumentDifferences: readonly { readonly reason: string; reado
   },
   {
     reason: "These controllers of naru need more than upstream's.",
-    line: /^clusterroles @ system:controller:(certificate-controller\.signers|disruption-controller\.(pods\.:|poddisruptionbudgets\/status)|pod-garbage-collector\.\/metrics|replica(set|tion)-controller\.replica)/u,
+    line: /^clusterroles @ system:controller:(certificate-controller\.signers|disruption-controller\.(pods\.:|poddisruptionbudgets\/status)|pod-garbage-collector\.\/memory-budget|replica(set|tion)-controller\.replica)/u,
   },
 ];

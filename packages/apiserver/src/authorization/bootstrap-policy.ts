@@ -1,5 +1,6 @@
 /** The RBAC objects that every cluster starts with: upstream's plugin/pkg/auth/authorizer/rbac/bootstrappolicy as data. */
 import { LOAD_BALANCER_LEASE, signerNames, wellKnownAnnotations, type KubeObject, type Model } from '@naru/api';
+import { MEMORY_BUDGET_PATH } from '@naru/component';
 import type { PolicyRule } from './rbac-rules.ts';
 
 const group = 'rbac.authorization.k8s.io';
@@ -526,8 +527,8 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('delete list watch', 'core', 'pods'),
     rule(read, 'core', 'nodes'),
     rule('patch', 'core', 'pods/status'),
-    // Not upstream's: the metrics report the use of the memory budget.
-    urls('get', '/metrics'),
+    // Not upstream's.
+    urls('get', MEMORY_BUDGET_PATH),
   ],
   podcertificaterequestcleaner: [rule('delete get list watch', 'certificates.k8s.io', 'podcertificaterequests')],
   'pv-protection-controller': [rule('get list update watch', 'core', 'persistentvolumes'), eventsRule],

@@ -3,6 +3,7 @@
  * stops leader election and graceful deletion. The budget refuses only growth, so a full cluster keeps running.
  */
 import { type GroupResource, isBuiltIn, newForbidden } from '@naru/api';
+import type { BudgetUsage } from '@naru/component';
 import type { WatchCache } from '../cache/watch-cache.ts';
 import { classOf, isLease, limitsOf, type BudgetWrite } from './write-class.ts';
 
@@ -30,9 +31,6 @@ function costOf(kind: Counted['resource'], count: number, bytes: number): number
 
 const usageOf = ({ resource, cache }: Counted): number => costOf(resource, cache.size, cache.sizeBytes);
 const mib = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`;
-
-/** How much of the budget is in use, and how much of the allowance on disk. */
-type BudgetUsage = Readonly<Record<'memory' | 'disk', { readonly usedBytes: number; readonly bytesMax: number }>>;
 
 export class MemoryBudget {
   readonly #bytesMax: number;

@@ -1,10 +1,11 @@
-import { isForbidden } from '@naru/api';
+import { isForbidden, isNotFound } from '@naru/api';
+import { MEMORY_BUDGET_PATH, type BudgetUsage } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 
-/** How long to wait after an API server has reported no budget. Its metrics can be megabytes. */
+/** How long to wait after an API server has reported no budget. */
 const NO_BUDGET_PAUSE_MS = 600_000;
 
-/** Reads the use of the memory budget from the metrics of an API server. All of them count the same objects. */
+/** Reads the use of the memory budget from an API server. All of them count the same objects. */
 export class MemoryBudgetCheck {
   readonly #context: Pick<ControllerContext, 'client' | 'clock'>;
   #pausedUntilMs = -Infinity;
@@ -17,13 +18,13 @@ export class MemoryBudgetCheck {
   async isExceeded(signal: AbortSignal): Promise<boolean> {
     const { client, clock } = this.#context;
     if (clock.monotonic() < this.#pausedUntilMs) return false;
-    const metrics = await client.raw('GET', '/metrics', { accept: 'text/plain', signal }).catch((error: unknown) => {
-      if (!isForbidden(error)) throw error;
-    });
-    const text = typeof metrics === 'string' ? metrics : '';
-    const budget = /^naru_object_quota_bytes\{storage="memory"\} (\S+)$/mu.exec(text)?.[1];
-    const used = /^naru_object_quota_used_bytes\{storage="memory"\} (\S+)$/mu.exec(text)?.[1];
-    if (budget === undefined) this.#pausedUntilMs = clock.monotonic() + NO_BUDGET_PAUSE_MS;
-    return Number(used) > Number(budget);
+    try {
+      const { memory } = (await client.raw('GET', MEMORY_BUDGET_PATH, { signal })) as BudgetUsage;
+      return memory.usedBytes > memory.bytesMax;
+    } catch (error) {
+      if (!isForbidden(error) && !isNotFound(error)) throw error;
+      this.#pausedUntilMs = clock.monotonic() + NO_BUDGET_PAUSE_MS;
+      return false;
+    }
   }
 }

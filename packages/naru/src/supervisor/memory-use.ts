@@ -1,4 +1,5 @@
-/** How much of the memory budget a cluster's objects use, from the API servers' metrics. */
+/** How much of the memory budget a cluster's objects use. */
+import { MEMORY_BUDGET_PATH, type BudgetUsage } from '@naru/component';
 import type { MemoryUse } from '@naru/dashboard';
 import { metricsUrlOf } from '../spec/process-spec.ts';
 import type { Topology } from '../spec/topology.ts';
@@ -8,33 +9,29 @@ const NEARLY_FULL_SHARE = 0.8;
 /** An object is refused if it would exceed the budget, so the usage of a full cluster may stay just below it. */
 const FULL_SHARE = 0.99;
 
-/** Undefined if the metrics have no budget. */
-export function memoryUseOf(metrics: string): MemoryUse | undefined {
-  const lines = metrics.matchAll(/^naru_object_quota_(\w+)\{storage="(\w+)"\} (\S+)$/gmu);
-  const values = new Map(lines.map(([, name, storage, value]) => [`${storage} ${name}`, Number(value)]));
-  const sizeOf = (...storages: readonly string[]): Pick<MemoryUse, 'usedBytes' | 'budgetBytes'> => {
-    const sum = (name: string): number =>
-      storages.reduce((total, each) => total + (values.get(`${each} ${name}`) ?? 0), 0);
-    return { usedBytes: sum('used_bytes'), budgetBytes: sum('bytes') };
-  };
-  const shareOf = ({ usedBytes, budgetBytes }: ReturnType<typeof sizeOf>): number => usedBytes / budgetBytes;
-  const [memory, all] = [sizeOf('memory'), sizeOf('memory', 'disk')];
-  if (memory.budgetBytes === 0) return undefined;
+export function memoryUseOf({ memory, disk }: BudgetUsage): MemoryUse {
+  const inMemory = { usedBytes: memory.usedBytes, budgetBytes: memory.bytesMax };
+  const all = { usedBytes: memory.usedBytes + disk.usedBytes, budgetBytes: memory.bytesMax + disk.bytesMax };
+  const shareOf = ({ usedBytes, budgetBytes }: typeof all): number => usedBytes / budgetBytes;
   // Large objects fill the disk's allowance first, and then the little that is left in memory.
-  const fuller = shareOf(all) > shareOf(memory) ? all : memory;
+  const fuller = shareOf(all) > shareOf(inMemory) ? all : inMemory;
   const share = shareOf(fuller);
   return { ...fuller, state: share >= FULL_SHARE ? 'full' : share >= NEARLY_FULL_SHARE ? 'nearlyFull' : 'ok' };
 }
 
 /** Undefined if the cluster has no budget, or no API server answers. */
 export async function readMemoryUse(
-  { processes, server }: Topology,
+  { processes, server }: Pick<Topology, 'processes' | 'server'>,
   probe: Pick<HealthProbe, 'fetch'>,
 ): Promise<MemoryUse | undefined> {
   // The shared port may lead to a server that does not answer.
-  const own = processes.flatMap((each) => (each.role === 'apiserver' ? (metricsUrlOf(each)?.href ?? []) : []));
-  const answers = (own.length > 0 ? own : [`${server}/metrics`]).map(async (url) => (await probe.fetch(url)).text);
-  return memoryUseOf(await Promise.any(answers).catch(() => ''));
+  const own = processes.flatMap((each) => (each.role === 'apiserver' ? (metricsUrlOf(each)?.origin ?? []) : []));
+  const answers = (own.length > 0 ? own : [server]).map(async (origin) => {
+    const { statusCode, text } = await probe.fetch(origin + MEMORY_BUDGET_PATH);
+    if (statusCode !== 200) throw new Error(text);
+    return memoryUseOf(JSON.parse(text) as BudgetUsage);
+  });
+  return await Promise.any(answers).catch(() => undefined);
 }
 
 export function describeMemoryUse({ usedBytes, budgetBytes, state }: MemoryUse): string {

@@ -3,7 +3,9 @@ import {
   confirmPid,
   healthEndpoints,
   healthMetricsOf,
+  MEMORY_BUDGET_PATH,
   runHealthChecks,
+  type BudgetUsage,
   type HealthCheck,
   type HealthEndpoint,
 } from '@naru/component';
@@ -21,6 +23,7 @@ const KEYS_PATH = '/openid/v1/jwks';
 interface NonResourceHandlerOptions {
   readonly documents: ApiDocuments;
   readonly metrics: Registry;
+  readonly budget: { usage(): BudgetUsage } | undefined;
   /** HOST:PORT, as advertised to clients. */
   readonly address: () => string;
   readonly checks: (endpoint: HealthEndpoint) => ReadonlyMap<string, HealthCheck>;
@@ -63,7 +66,7 @@ export class NonResourceHandler {
 
   /** Serves the paths outside `/api` and `/apis`. @returns false if there is no such path */
   async handle(request: PathRequest): Promise<boolean> {
-    const { checks, metrics, dumpFlowControl } = this.#options;
+    const { checks, metrics, budget, dumpFlowControl } = this.#options;
     const { info, query, response } = request;
     const { path } = info;
     const [, root = '', ...rest] = path.split('/');
@@ -99,6 +102,11 @@ export class NonResourceHandler {
         response.end(await registry.metrics());
         return true;
       }
+      case MEMORY_BUDGET_PATH.slice(1):
+        if (budget === undefined || path !== MEMORY_BUDGET_PATH) return false;
+        response.setHeader('content-type', 'application/json');
+        response.end(JSON.stringify(budget.usage()));
+        return true;
       case 'version':
         response.setHeader('content-type', 'application/json');
         response.end(JSON.stringify(buildInfo(), undefined, 2));
