@@ -2,7 +2,15 @@
 import { X509Certificate } from 'node:crypto';
 import { resolve } from 'node:path';
 import { parseDockerConfig, parseRegistryKey, type DockerConfigEntry } from '@naru/api';
-import { messageOf, readAsciiText, readText, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import {
+  messageOf,
+  pemBlocks,
+  readAsciiText,
+  readText,
+  UsageError,
+  type FlagTable,
+  type FlagValues,
+} from '@naru/component';
 import { parseDropIn } from '../host/containerd/containerd-drop-in.ts';
 import type { RegistryCredential, RegistryOptions } from '../spec/options.ts';
 
@@ -67,9 +75,10 @@ async function readCa(value: string, cwd: string): Promise<NonNullable<RegistryO
   if (!isRegistry(registry) || file === '') throw invalid('registry-ca', value, 'must be HOST[:PORT]=FILE');
   const text = await readFlagFile('registry-ca', value, resolve(cwd, file));
   // Only the certificates are kept: the file may also hold a key, and joining nodes can read these options.
-  const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu) ?? [text];
+  const blocks = pemBlocks(text).filter(({ type }) => type.endsWith('CERTIFICATE'));
   try {
-    return { registry, pem: blocks.map((each) => new X509Certificate(each).toString()).join('') };
+    if (blocks.length === 0) throw new Error('no certificate');
+    return { registry, pem: blocks.map(({ bytes }) => new X509Certificate(bytes).toString()).join('') };
   } catch {
     throw invalid('registry-ca', value, 'the file must contain PEM certificates');
   }
