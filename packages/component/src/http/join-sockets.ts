@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { Duplex, Writable } from 'node:stream';
 import { STREAM_DRAIN_MS } from './upgrades.ts';
 
@@ -11,7 +12,7 @@ export function batchWrites(socket: Writable): void {
   setImmediate(() => socket.uncork());
 }
 
-/** Pipes two sockets to each other. When one closes, the other is flushed and closed. */
+/** Pipes an upgraded connection to its backend. When one closes, the other is flushed and closed. */
 export function joinSockets(client: Duplex, backend: Duplex): void {
   client.on('data', () => batchWrites(backend));
   backend.on('data', () => batchWrites(client));
@@ -28,4 +29,23 @@ export function joinSockets(client: Duplex, backend: Duplex): void {
     const timer = setTimeout(() => client.destroy(), STREAM_DRAIN_MS).unref();
     client.once('close', () => clearTimeout(timer));
   });
+}
+
+/**
+ * Relays between two connected sockets, each direction of which ends on its own. When one is aborted, so is the other.
+ * @param options.reset aborts with a TCP reset, which a peer cannot mistake for the end of the data. TLS sockets cannot send one.
+ */
+export function relaySockets(a: Socket, b: Socket, { reset = false } = {}): void {
+  for (const [from, to] of [[a, b] as const, [b, a] as const]) {
+    const onClose = (): void => {
+      // After a FIN, `to` may still have data to send.
+      if (from.readableEnded) to.destroySoon();
+      else if (reset && !to.destroyed && !to.writableEnded) to.resetAndDestroy();
+      else to.destroy();
+    };
+    from.allowHalfOpen = true;
+    from.on('error', () => undefined).pipe(to);
+    if (from.destroyed) onClose();
+    else from.once('close', onClose);
+  }
 }

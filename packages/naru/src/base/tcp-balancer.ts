@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type LookupFunction, type Server, type Socket } from 'node:net';
-import { timeoutSignal } from '@naru/component';
+import { relaySockets, timeoutSignal } from '@naru/component';
 
 /** Short, because a stopped container drops packets instead of refusing connections, which delays failover. */
 const CONNECT_TIMEOUT_MS = 1000;
@@ -55,11 +55,7 @@ export class TcpBalancer implements AsyncDisposable {
       backend?.destroy();
       return;
     }
-    for (const [from, to] of [[client, backend] as const, [backend, client] as const]) {
-      from.pipe(to);
-      // After an orderly close, `to` may still have data to send.
-      from.once('close', (hadError) => (hadError || !from.readableEnded ? to.destroy() : to.destroySoon()));
-    }
+    relaySockets(client, backend);
   }
 
   async #connect(client: Socket): Promise<Socket | undefined> {
