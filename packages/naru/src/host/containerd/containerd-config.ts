@@ -19,8 +19,11 @@ interface ContainerdOptions extends NodeDirectories {
   readonly disableCgroup?: boolean | undefined;
 }
 
-/** Quotes a TOML string. JSON string syntax is valid TOML for these values. */
-const quote = (text: string): string => JSON.stringify(text);
+const DISABLED_PLUGINS = [
+  ...['aufs', 'btrfs', 'devmapper', 'zfs'].map((each) => `io.containerd.snapshotter.v1.${each}`),
+  'io.containerd.tracing.processor.v1.otlp',
+  'io.containerd.internal.v1.tracing',
+];
 
 /**
  * The config.toml of a node's containerd. It keeps all state in the node's own directories, and takes the pod network from
@@ -37,48 +40,44 @@ export function containerdConfig({
   restrictOomScoreAdj,
   disableCgroup = false,
 }: ContainerdOptions): string {
-  const cri = 'plugins."io.containerd.grpc.v1.cri"';
   const cdiDirs = ['/etc/cdi', '/run/cdi'].map((path) => {
     const own = redirectionOf(privatePaths, path);
-    return quote(own === undefined ? path : join(own.actual, relative(own.standard, path)));
+    return own === undefined ? path : join(own.actual, relative(own.standard, path));
   });
-  const credentials = { plugins: { 'io.containerd.grpc.v1.cri': { registry: { configs } } } };
-  return `version = 2
-root = ${quote(join(containerdDir, 'root'))}
-state = ${quote(join(runFolder, 'state'))}
-disabled_plugins = [
-  "io.containerd.snapshotter.v1.aufs", "io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.devmapper",
-  "io.containerd.snapshotter.v1.zfs", "io.containerd.tracing.processor.v1.otlp", "io.containerd.internal.v1.tracing",
-]
-[grpc]
-  address = ${quote(containerdSocket(runFolder))}
-[plugins."io.containerd.nri.v1.nri"]
-  socket_path = ${quote(join(runFolder, 'nri', 'nri.sock'))}
-[${cri}]
-  sandbox_image = ${quote(pauseImageName)}
-  stream_server_address = "127.0.0.1"
-  stream_server_port = "0"
-  disable_apparmor = ${!canLoadAppArmorProfiles()}
-  disable_cgroup = ${disableCgroup}
-  enable_cdi = true
-  cdi_spec_dirs = [${cdiDirs.join(', ')}]
-  enable_unprivileged_ports = true
-  enable_unprivileged_icmp = true
-  restrict_oom_score_adj = ${restrictOomScoreAdj}
-  [${cri}.containerd]
-    default_runtime_name = "runc"
-    [${cri}.containerd.runtimes.runc]
-      runtime_type = "io.containerd.runc.v2"
-      [${cri}.containerd.runtimes.runc.options]
-        SystemdCgroup = false
-        Root = ${quote(join(runFolder, 'runc'))}
-  [${cri}.cni]
-    bin_dir = ${quote(cniPluginDir)}
-    conf_dir = ${quote(cniConfDirOf(containerdDir))}
-    conf_template = ${quote(hasBuiltInNetwork ? cniTemplateOf(containerdDir) : '')}
-  [${cri}.registry]
-    config_path = ${quote(hostsDir)}
-${Object.keys(configs).length === 0 ? '' : stringify(credentials)}`;
+  const runc = {
+    runtime_type: 'io.containerd.runc.v2',
+    options: { SystemdCgroup: false, Root: join(runFolder, 'runc') },
+  };
+  const cri = {
+    sandbox_image: pauseImageName,
+    stream_server_address: '127.0.0.1',
+    stream_server_port: '0',
+    disable_apparmor: !canLoadAppArmorProfiles(),
+    disable_cgroup: disableCgroup,
+    enable_cdi: true,
+    cdi_spec_dirs: cdiDirs,
+    enable_unprivileged_ports: true,
+    enable_unprivileged_icmp: true,
+    restrict_oom_score_adj: restrictOomScoreAdj,
+    containerd: { default_runtime_name: 'runc', runtimes: { runc } },
+    cni: {
+      bin_dir: cniPluginDir,
+      conf_dir: cniConfDirOf(containerdDir),
+      conf_template: hasBuiltInNetwork ? cniTemplateOf(containerdDir) : '',
+    },
+    registry: { config_path: hostsDir, ...(Object.keys(configs).length === 0 ? {} : { configs }) },
+  };
+  return stringify({
+    version: 2,
+    root: join(containerdDir, 'root'),
+    state: join(runFolder, 'state'),
+    disabled_plugins: DISABLED_PLUGINS,
+    grpc: { address: containerdSocket(runFolder) },
+    plugins: {
+      'io.containerd.nri.v1.nri': { socket_path: join(runFolder, 'nri', 'nri.sock') },
+      'io.containerd.grpc.v1.cri': cri,
+    },
+  });
 }
 
 /** The CNI configuration template. The kubelet fills in the pod CIDRs, unless `allocated` has them already. */
