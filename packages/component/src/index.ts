@@ -17,6 +17,7 @@ export { sharePort } from './http/shared-port.ts';
 export { batchWrites, joinSockets, relaySockets } from './http/join-sockets.ts';
 export { onUpgrade, STREAM_DRAIN_MS, upgradeResponse } from './http/upgrades.ts';
 export { messageOf } from './message-of.ts';
+export { shellWord } from './shell-word.ts';
 export { leaderStatus } from './metrics/leader-election-metrics.ts';
 export { MEMORY_BUDGET_PATH, type BudgetUsage } from './metrics/memory-budget.ts';
 export { PlainHistogram, registerPlainHistograms, registerPlainValues } from './metrics/plain-metrics.ts';

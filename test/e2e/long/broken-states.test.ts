@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { chmod, cp, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
+import { shellWord } from '@naru/component';
 import t, { containing } from '@naru/testkit/tap';
 import { ProcessCluster, runProgram } from '@naru/testkit';
-import { shellWord } from '../../../packages/naru/src/base/shell.ts';
 import { rerunUnshared } from '../../containers/private-namespaces.ts';
 import { fillDisk } from '../full-disk.ts';
 

@@ -1,9 +1,5 @@
 /** Commands that the user can paste into a shell. Pure. */
-
-/** A word for a POSIX shell, quoted if necessary. */
-export function shellWord(text: string): string {
-  return /^[\w/.,:=@%+-]+$/u.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
-}
+import { shellWord } from '@naru/component';
 
 /** A path as a word for the user's shell, which is PowerShell on Windows. */
 export function pathWord(path: string, platform = process.platform): string {

@@ -1,5 +1,5 @@
 /** Completion scripts for each shell. They hold the whole command table, so only the names of processes need a call of naru. */
-import type { FlagDefinition, FlagTable } from '@naru/component';
+import { shellWord, type FlagDefinition, type FlagTable } from '@naru/component';
 import type { Command } from './command.ts';
 
 interface CompletedFlag {
@@ -54,7 +54,6 @@ function describe([name, { summary, usage, flags, names }]: readonly [string, Co
   };
 }
 
-const quote = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
 const fishQuote = (text: string): string => `'${text.replaceAll(/['\\]/gu, String.raw`\$&`)}'`;
 
 /** Needs neither the bash-completion package nor more than macOS's bash 3.2. Without a match, bash completes file names. */
@@ -64,17 +63,17 @@ function bash(commands: readonly CompletedCommand[]): string {
       .filter((flag) => flag.takesValue)
       .map(
         (flag) =>
-          `    ${name},--${flag.name},*) words=${quote(flag.choices.join(' '))}${flag.isList ? ` head=\${2%"\${2##*,}"}` : ''} ;;`,
+          `    ${name},--${flag.name},*) words=${shellWord(flag.choices.join(' '))}${flag.isList ? ` head=\${2%"\${2##*,}"}` : ''} ;;`,
       ),
   );
   const names = `words=$(naru completion bash -- "\${COMP_WORDS[@]:1:COMP_CWORD-1}" 2>/dev/null)`;
   const words = commands.flatMap(({ name, flags, actions, takesNames }) => {
     const steps = [
-      ...(actions.length === 0 ? [] : [`actions=${quote(actions.join(' '))}`]),
+      ...(actions.length === 0 ? [] : [`actions=${shellWord(actions.join(' '))}`]),
       ...(takesNames ? [names] : []),
     ];
     return [
-      `    ${name},*,-*) words=${quote(flags.map((flag) => `--${flag.name}`).join(' '))} ;;`,
+      `    ${name},*,-*) words=${shellWord(flags.map((flag) => `--${flag.name}`).join(' '))} ;;`,
       ...(steps.length === 0 ? [] : [`    ${name},*) ${steps.join(' ')} ;;`]),
     ];
   });
@@ -86,7 +85,7 @@ function bash(commands: readonly CompletedCommand[]): string {
   ((COMP_CWORD == 1)) || command=\${COMP_WORDS[1]}
   case $command,$previous,$2 in
     ,*,-*) words='--help --version' ;;
-    ,*) words=${quote(commands.map(({ name }) => name).join(' '))} ;;
+    ,*) words=${shellWord(commands.map(({ name }) => name).join(' '))} ;;
 ${[...values, ...words].join('\n')}
   esac
   for word in "\${COMP_WORDS[@]:0:COMP_CWORD}"; do
@@ -113,7 +112,7 @@ function zsh(commands: readonly CompletedCommand[]): string {
       ...(actions.length === 0 ? [] : [`1:action:(${actions.join(' ')})`]),
       `*:argument:${takesFiles ? '_files' : takesNames ? '_naru_names' : '()'}`,
     ];
-    return `    ${name}) ${['_arguments -S', ...specs.map(quote)].join(' \\\n      ')} ;;`;
+    return `    ${name}) ${['_arguments -S', ...specs.map(shellWord)].join(' \\\n      ')} ;;`;
   });
   return `#compdef naru
 _naru_names() {
@@ -122,7 +121,7 @@ _naru_names() {
 _naru() {
   if ((CURRENT == 2)); then
     local -a names=(
-${commands.map(({ name, summary }) => `      ${quote(`${name}:${summary}`)}`).join('\n')}
+${commands.map(({ name, summary }) => `      ${shellWord(`${name}:${summary}`)}`).join('\n')}
     )
     [[ $PREFIX != -* ]] || names=(--help --version)
     _describe command names

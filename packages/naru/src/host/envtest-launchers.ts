@@ -6,8 +6,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { PARENT_PID_VARIABLE } from '@naru/component';
-import { shellWord } from '../base/shell.ts';
+import { PARENT_PID_VARIABLE, shellWord } from '@naru/component';
 
 export interface LauncherOptions {
   /** The commands, to which envtest's arguments are appended. */

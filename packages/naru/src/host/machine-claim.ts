@@ -6,9 +6,9 @@
 import { existsSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { shellWord } from '@naru/component';
 import { processIds, readProcessFile } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
-import { shellWord } from '../base/shell.ts';
 import { findLostRange, onlyRanges } from '../spec/address-ranges.ts';
 import { containerNetwork } from '../spec/container-network.ts';
 import { files } from '../spec/data-dir-layout.ts';

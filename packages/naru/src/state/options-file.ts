@@ -2,9 +2,8 @@
 import { existsSync } from 'node:fs';
 import { chmod, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { UsageError, writeDurably } from '@naru/component';
+import { shellWord, UsageError, writeDurably } from '@naru/component';
 import { validate, type NamedSchema } from '@naru/component/configuration';
-import { shellWord } from '../base/shell.ts';
 
 /**
  * The backup copy of an options file, written at each start. Users edit the original, and `down` and `reset` must work even if

@@ -3,9 +3,8 @@ import { existsSync, globSync, statSync } from 'node:fs';
 import { mkdir, rename, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { localVolumeDirectories } from '@naru/api';
-import { invalidArgument, messageOf } from '@naru/component';
+import { invalidArgument, messageOf, shellWord } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
-import { shellWord } from '../base/shell.ts';
 import { entryOf, VOLUME_NAME } from '../spec/data-dir-layout.ts';
 import type { NodeOptions } from '../spec/options.ts';
 

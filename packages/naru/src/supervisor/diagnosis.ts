@@ -1,5 +1,5 @@
 /** Explains why processes are not ready, beginning with those that wait for no other. Pure. */
-import { shellWord } from '../base/shell.ts';
+import { shellWord } from '@naru/component';
 import { COMPACT } from '../process/compact-process.ts';
 import { OOM_EXIT, type ProcessStatus } from '../process/managed-process.ts';
 import { memoryAdvice } from '../spec/memory-budget.ts';

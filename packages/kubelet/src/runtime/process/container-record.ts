@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeDurablySync } from '@naru/component';
+import { shellWord, writeDurablySync } from '@naru/component';
 import { parseProcessStat } from '@naru/node/processes';
 import type { ContainerConfig, PodSandboxConfig } from '../../runtime-service.ts';
 import type { ProcessIdentity } from './proc-stat.ts';
@@ -70,22 +70,20 @@ export function readExit(dir: string): { readonly exitCode: number; readonly at:
   return read === undefined || !/^\d+$/u.test(read.line) ? undefined : { exitCode: Number(read.line), at: read.timeMs };
 }
 
-const quote = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
-
 /**
  * Generates the script that becomes the container's main process. It writes its pid file, changes to the working directory, and
  * execs the program with exactly the container's environment. `env` treats arguments that contain `=` as variables, up to the
  * program's name.
  */
 export function runScript(record: Pick<ContainerRecord, 'env' | 'cwd' | 'config'>, argv: readonly string[]): string {
-  const env = Object.entries(record.env).map(([key, value]) => quote(`${key}=${value}`));
+  const env = Object.entries(record.env).map(([key, value]) => shellWord(`${key}=${value}`));
   return [
     'umask 022',
     'read -r stat </proc/$$/stat',
     String.raw`printf '%s\n' "$stat" >pid`,
     ...(record.config.tty === true ? ['tty >tty', 'stty sane 2>/dev/null'] : []),
-    `cd ${quote(record.cwd)} || exit 128`,
-    `exec /usr/bin/env -i ${[...env, ...argv.map(quote)].join(' ')}`,
+    `cd ${shellWord(record.cwd)} || exit 128`,
+    `exec /usr/bin/env -i ${[...env, ...argv.map(shellWord)].join(' ')}`,
     '',
   ].join('\n');
 }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { messageOf } from '@naru/component';
+import { messageOf, shellWord } from '@naru/component';
 import { readProcessStat } from '@naru/node/processes';
 import { RuntimeError } from '../../errors.ts';
 import type { ExecProcess } from '../../runtime-service.ts';
@@ -28,10 +28,6 @@ interface ExecOptions {
   readonly dir: string;
 }
 
-function quote(word: string): string {
-  return `'${word.replaceAll("'", `'\\''`)}'`;
-}
-
 /**
  * Runs an exec command beside a container's main process, in a new session. Node.js cannot create a pty without a native module,
  * so script(1) creates one and connects it to the pipes. Rejects with a RuntimeError if the process fails to start.
@@ -48,12 +44,12 @@ export async function startExec(
   if (terminal === undefined) invocation = { file, args, cwd, env };
   else {
     env['TERM'] ??= 'xterm';
-    const line = ['exec', '/bin/sh', '-c', TERMINAL_SCRIPT, ttyFile, file, ...args].map(quote).join(' ');
+    const line = ['exec', '/bin/sh', '-c', TERMINAL_SCRIPT, ttyFile, file, ...args].map(shellWord).join(' ');
     // script(1) runs its command with $SHELL.
     env['SHELL'] ??= '/bin/sh';
     invocation = {
       file: terminal,
-      args: ['-q', '-e', '-f', '-c', line.replace("'exec'", 'exec'), '/dev/null'],
+      args: ['-q', '-e', '-f', '-c', line, '/dev/null'],
       cwd,
       env,
     };

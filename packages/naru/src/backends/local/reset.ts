@@ -1,9 +1,8 @@
 import { lstat, realpath, rmdir } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { UsageError } from '@naru/component';
+import { shellWord, UsageError } from '@naru/component';
 import { listBackups } from '../../backups/rotate-backups.ts';
 import { describeFailure, RefusedError } from '../../base/errors.ts';
-import { shellWord } from '../../base/shell.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { openNodeHost } from '../../host/open-node-host.ts';
 import { removeFromHostRuntime } from '../../host/remote-runtime/node-resources.ts';

@@ -7,8 +7,7 @@
  */
 import { readdirSync, renameSync, rmSync, symlinkSync, watch } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf, writeDurably } from '@naru/component';
-import { shellWord } from '../../base/shell.ts';
+import { messageOf, shellWord, writeDurably } from '@naru/component';
 import { installedPluginsOf, redirectionsOf, type NodeDirectories } from '../../spec/node-directories.ts';
 import { installSourceAddressFilter } from './source-address-filter.ts';
 

@@ -7,9 +7,8 @@
  */
 import { appendFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeDurably } from '@naru/component';
+import { shellWord, writeDurably } from '@naru/component';
 import { runProgram, type ProgramError } from '@naru/node';
-import { shellWord } from '../../base/shell.ts';
 
 /** Ends an nft that hangs while it holds the lock. */
 const NFT_TIMEOUT_SECONDS = 30;

@@ -1,9 +1,8 @@
 /** Compares a cluster's address ranges with the routes of the host's other programs, such as a VPN. */
 import { cidrCovers, cidrsOverlap, formatCidr, formatIp, hostCidrOf, parseCidr, type Cidr } from '@naru/api';
-import { messageOf, UsageError } from '@naru/component';
+import { messageOf, shellWord, UsageError } from '@naru/component';
 import { ROUTE_PROTOCOL, runProgram } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
-import { shellWord } from '../../base/shell.ts';
 import { describeRange, listRanges, rangesOf, withFreeRanges, type AddressRange } from '../../spec/address-ranges.ts';
 import { specOf, type Nodes } from '../../spec/cluster-spec.ts';
 import type { AddressRanges, ClusterOptions } from '../../spec/options.ts';
