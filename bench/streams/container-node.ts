@@ -46,7 +46,7 @@ export async function startContainerNode(
 
   await writeFile(join(dir, 'containerd.toml'), containerdConfig);
   start(['containerd', '--config=containerd.toml']);
-  await writeFile(join(dir, 'built-in.tar'), builtInImages());
+  await writeFile(join(dir, 'built-in.tar'), await builtInImages());
   await writeBusyboxImage(join(dir, 'busybox.tar'), { name: BUSYBOX_IMAGE, busybox });
   for (const archive of ['built-in.tar', 'busybox.tar'])
     await runProgram('ctr', ['--namespace=k8s.io', 'images', 'import', archive], { cwd: dir });

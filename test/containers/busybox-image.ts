@@ -20,7 +20,7 @@ export async function writeBusyboxImage(
   const applets = (await run(busybox, ['--list'])).stdout
     .split('\n')
     .filter((each) => each !== '' && each !== 'busybox');
-  const archive = imageArchive({
+  const archive = await imageArchive({
     name,
     architecture: imageArchitecture(),
     config: { Env: ['PATH=/bin'], Cmd: ['sh'] },

@@ -50,7 +50,7 @@ export async function prepareRegistry(
   const files = await Promise.all(
     paths.map(async (path) => ({ name: relative(tree, path), data: await readFile(path), mode: 0o755 })),
   );
-  const archive = imageArchive({
+  const archive = await imageArchive({
     name: 'docker.io/library/nginx:latest',
     architecture: imageArchitecture(),
     config: { Cmd: ['/usr/sbin/nginx', '-g', 'daemon off;'] },
@@ -81,7 +81,7 @@ export async function writeNginxLayout(layout: string, nginx: string): Promise<v
     'etc/passwd': 'root:x:0:0::/:\nnobody:x:65534:65534::/:\n',
     'etc/group': 'root:x:0:\nnogroup:x:65534:\n',
   };
-  const archive = imageArchive({
+  const archive = await imageArchive({
     name: 'docker.io/library/nginx:latest',
     architecture: imageArchitecture(),
     config: { Cmd: ['/usr/sbin/nginx', '-g', 'daemon off;'] },

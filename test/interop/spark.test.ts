@@ -60,7 +60,7 @@ await t.test('spark-submit runs a job with two executors', { skip }, async (t) =
   const config = { Env: ['PATH=/bin'], WorkingDir: '/tmp', Entrypoint: ['sh', '-c', entrypoint, 'entrypoint'] };
   await writeFile(
     join(dir, 'image.tar'),
-    imageArchive({ name: IMAGE, architecture: imageArchitecture(), config, files }),
+    await imageArchive({ name: IMAGE, architecture: imageArchitecture(), config, files }),
   );
 
   const { portBase } = stack.use(await reservePortBase());

@@ -15,7 +15,7 @@ const BASH = 'tar -ch /bin/bash $(ldd /bin/bash | grep -o "/[^ ]*") --hard-deref
 export async function prepareImages(engine: DockerEngine): Promise<string> {
   const docker = new DockerCli(engine.env);
   const shell = new ShellSession({ cwd: engine.dir, env: engine.env });
-  const base = baseRecipe();
+  const base = await baseRecipe();
   let imported: Promise<void> | undefined;
   const importNode = async (): Promise<void> => await (imported ??= engine.importNodeImage('node:24-trixie-slim'));
   const [baseArchive, nginx] = await Promise.all([

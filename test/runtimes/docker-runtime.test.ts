@@ -237,7 +237,9 @@ await t.test('a restart of the engine restarts the running cluster, and not the 
   t.match(await answer(ingress), NGINX);
   t.equal(await type("docker ps --format '{{.Names}}'"), `${await nameOf('.naru')}\n`);
   const name = await nameOf('second');
-  await type(`docker run --rm --network=none --volume=${name}:/naru ${baseRecipe().tag} rm -rf /naru/cluster/backups`);
+  await type(
+    `docker run --rm --network=none --volume=${name}:/naru ${(await baseRecipe()).tag} rm -rf /naru/cluster/backups`,
+  );
   t.match(
     await type(`${naruOn('darwin')} reset --data-dir second`),
     containing(`deleted the Docker volume ${name}\ndeleted ${home}/second\n`),
@@ -301,7 +303,7 @@ await t.test('a reset keeps the volumes and the backups, and a restore finds the
 await t.test('reset --volumes keeps only the backups, and the printed command removes everything', async (t) => {
   const output = await type('naru reset --volumes --data-dir moved');
   const volume = `--volume=${await nameOf('moved')}:/naru`;
-  const files = await type(`docker run --rm --network=none ${volume} ${baseRecipe().tag} find /naru -type f`);
+  const files = await type(`docker run --rm --network=none ${volume} ${(await baseRecipe()).tag} find /naru -type f`);
   t.match(files, /^\/naru\/cluster\/backups\/.*\.tar$/mu);
   t.notMatch(files, /words|ca\.crt/u);
   const [, remove = 'false'] = /^ {2}(docker volume rm .*)$/mu.exec(output) ?? [];

@@ -128,7 +128,7 @@ await t.test('on a full disk a pulled image is removed, and loaded and built-in 
   const loaded = ['naru.test/loaded:1', byDigest];
   const architecture = imageArchitecture();
   const sources = loaded.map((name, i) => ({ name, architecture, config: {}, files: [{ name: `file-${i}` }] }));
-  await writeFile(join(scratch, 'loaded.tar'), imageArchive(...sources));
+  await writeFile(join(scratch, 'loaded.tar'), await imageArchive(...sources));
   await naru('load', join(scratch, 'loaded.tar'));
   await kubectl('delete', 'pod', 'pod');
   await eventually(async () => (await ctr('containers', 'list', '--quiet')) === '', { deadlineMs: 60_000 });

@@ -68,7 +68,12 @@ async function startOn(machine: string, ...command: readonly string[]): Promise<
 async function startRegistry(machine: string, name: string): Promise<void> {
   const layout = await mkdtemp(join(dir, 'registry-'));
   const files = [{ name: 'bin/sleep', data: readFileSync(busybox), mode: 0o755 }];
-  const input = imageArchive({ name, architecture: imageArchitecture(), files, config: { Env: [`NAME=${name}`] } });
+  const input = await imageArchive({
+    name,
+    architecture: imageArchitecture(),
+    files,
+    config: { Env: [`NAME=${name}`] },
+  });
   execFileSync('tar', ['-x', '-C', layout], { input });
   const address = registryOf(name).replace('localhost', '127.0.0.1');
   await startOn(

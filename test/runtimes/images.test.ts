@@ -126,7 +126,7 @@ await t.test("naru image remove keeps an image's other names, and frees its cont
 await t.test('an image that has lost its tag is removed by its ID', async (t) => {
   for (const User of ['1', '2']) {
     const image = { name: 'twice:1', architecture: imageArchitecture(), files: [{ name: 'f' }], config: { User } };
-    await writeFile(join(dir, 'twice.tar'), imageArchive(image));
+    await writeFile(join(dir, 'twice.tar'), await imageArchive(image));
     await naru('load', 'twice.tar');
   }
   const [, id = ''] = /^(\S+) untagged node-1,node-2$/mu.exec((await listed()).join('\n')) ?? [];

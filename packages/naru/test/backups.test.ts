@@ -191,11 +191,13 @@ await t.test('a damaged archive changes nothing', slow, async (t) => {
     [await buffer(encodeArchive({ ...configuration, keys }, snapshot)), /pki\/ca\.crt or its key/u],
     [await buffer(encodeArchive({ ...configuration, options: '{' }, snapshot)), /cluster\.json in the backup/u],
     [await buffer(encodeArchive({ ...configuration, options: '{}' }, snapshot)), /cluster\.json in the backup/u],
-    ...['../escaped', join(home, 'escaped'), 'files/1/..', 'pki/../../escaped', 'pki/apiserver.key'].map(
-      (name) => [tar([{ name, data }]), /unexpected entry/u] as const,
-    ),
-    [tar([{ name: 'snapshot.db', link: 'elsewhere' }]), /unexpected entry/u],
-    [tar([1, 2].map(() => ({ name: 'cluster.json', data }))), /unexpected entry/u],
+    ...(await Promise.all(
+      ['../escaped', join(home, 'escaped'), 'files/1/..', 'pki/../../escaped', 'pki/apiserver.key'].map(
+        async (name) => [await tar([{ name, data }]), /unexpected entry/u] as const,
+      ),
+    )),
+    [await tar([{ name: 'snapshot.db', link: 'elsewhere' }]), /unexpected entry/u],
+    [await tar([1, 2].map(() => ({ name: 'cluster.json', data }))), /unexpected entry/u],
   ];
   const dataDir = join(home, 'untouched');
   for (const [archive, message] of cases) {

@@ -160,7 +160,7 @@ await t.test('naru load takes an image name with --runtime containerd too', asyn
   esac`;
   const { naru, cwd, dataDir } = await host(t, script);
   const image = { name: 'app:latest', architecture: imageArchitecture(), files: [], config: {} };
-  await writeFile(join(cwd, 'saved'), imageArchive(image));
+  await writeFile(join(cwd, 'saved'), await imageArchive(image));
   await mkdir(join(cwd, 'app'));
   await saveOptions({ ...defaultOptions, dataDir, runtime: 'containerd', nodes: 0 });
   t.match(await naru('load app'), /^app:latest: /u, 'a directory of the same name does not hide it');

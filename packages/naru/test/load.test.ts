@@ -13,8 +13,8 @@ import { saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 const architecture = imageArchitecture();
-const oci = (name: string, arch = architecture): Buffer =>
-  imageArchive({ name, architecture: arch, files: [{ name: 'file' }], config: {} });
+const oci = async (name: string, arch = architecture): Promise<Buffer> =>
+  await imageArchive({ name, architecture: arch, files: [{ name: 'file' }], config: {} });
 
 /** An archive as Docker before version 25 writes it. */
 async function dockerArchive(t: Test, RepoTags: readonly string[] | null, arch = architecture): Promise<Buffer> {
@@ -34,7 +34,7 @@ async function load(t: Test, input: Buffer): Promise<string> {
 }
 
 await t.test('a stream, compressed or not, can be read by several nodes and leaves no file', async (t) => {
-  const plain = oci('app:1');
+  const plain = await oci('app:1');
   const dir = t.testdir();
   for (const input of [plain, gzipSync(plain), zstdCompressSync(plain)]) {
     await using archive = await ImageArchive.open(Readable.from([input]), dir);
@@ -48,12 +48,12 @@ await t.test('an unusable image archive is refused with the reason', async (t) =
   const foreign = new RegExp(`app:1 is built for linux/s390x, but the nodes are linux/${architecture}`, 'u');
   await t.rejects(load(t, await dockerArchive(t, null)), /has no name.*docker tag/u);
   await t.rejects(load(t, await dockerArchive(t, ['app:1'], 's390x')), foreign);
-  await t.rejects(load(t, oci('app:1', 's390x')), foreign);
+  await t.rejects(load(t, await oci('app:1', 's390x')), foreign);
   await t.rejects(load(t, Buffer.from('text\n'.repeat(300))), /not a complete tar archive/u);
   for (const length of [520, 1100])
-    await t.rejects(load(t, oci('app:1').subarray(0, length)), /not a complete tar archive/u);
+    await t.rejects(load(t, (await oci('app:1')).subarray(0, length)), /not a complete tar archive/u);
   await t.rejects(load(t, Buffer.alloc(0)), /docker save/u);
-  await t.rejects(load(t, gzipSync(oci('app:1')).subarray(0, 100)), /failed to decompress gzip data/u);
+  await t.rejects(load(t, gzipSync(await oci('app:1')).subarray(0, 100)), /failed to decompress gzip data/u);
   await t.rejects(load(t, Buffer.from('fd377a585a000004', 'hex')), /xz -dc/u);
 });
 

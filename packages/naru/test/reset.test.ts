@@ -66,7 +66,7 @@ async function writeCluster(dataDir: string): Promise<void> {
     'containerd-1/root/content',
     'containerd-1/config.toml',
   );
-  await writeFile(join(dataDir, 'images.tar'), builtInImages());
+  await writeFile(join(dataDir, 'images.tar'), await builtInImages());
 }
 
 async function claimAndWriteCluster(dataDir: string): Promise<void> {

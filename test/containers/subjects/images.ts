@@ -26,7 +26,7 @@ export async function testImages(t: Test, cluster: ProcessCluster): Promise<void
     const files = [{ name: 'spare', data: Buffer.alloc(1000, 'x') }];
     await writeFile(
       archive,
-      imageArchive({ name: 'spare:1', architecture: imageArchitecture(), config: { Cmd: ['/spare'] }, files }),
+      await imageArchive({ name: 'spare:1', architecture: imageArchitecture(), config: { Cmd: ['/spare'] }, files }),
     );
     await cluster.naru('load', archive);
     using client = new CriClient(socketOf(cluster, 'node-1'));

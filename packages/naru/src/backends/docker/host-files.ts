@@ -55,5 +55,5 @@ export async function collectHostFiles(given: readonly Flag[], cwd: string): Pro
       }
     else flags.push({ name, value });
   }
-  return { flags, archive: copies.length === 0 ? undefined : tar(copies) };
+  return { flags, archive: copies.length === 0 ? undefined : await tar(copies) };
 }

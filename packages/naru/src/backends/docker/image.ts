@@ -30,19 +30,23 @@ export interface ImageRecipe {
 
 const readManifest = (): Manifest => JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest;
 
-function recipeOf(repository: string, dockerfile: string, files: Parameters<typeof tar>[0] = []): ImageRecipe {
-  const context = tar([{ name: 'Dockerfile', data: Buffer.from(dockerfile) }, ...files]);
+async function recipeOf(
+  repository: string,
+  dockerfile: string,
+  files: Parameters<typeof tar>[0] = [],
+): Promise<ImageRecipe> {
+  const context = await tar([{ name: 'Dockerfile', data: Buffer.from(dockerfile) }, ...files]);
   return { tag: `${repository}:${createHash('sha256').update(context).digest('hex').slice(0, 12)}`, context };
 }
 
-export function baseRecipe(): ImageRecipe {
+export async function baseRecipe(): Promise<ImageRecipe> {
   const dockerfile = readFileSync(join(root, 'packages', 'naru', 'images', 'cluster-base.Dockerfile'), 'utf8');
   // Only the dependencies, so that a new version of naru keeps the base image.
   const data = Buffer.from(JSON.stringify({ dependencies: readManifest().dependencies }));
-  return recipeOf('naru-cluster-base', dockerfile, [{ name: 'package.json', data }]);
+  return await recipeOf('naru-cluster-base', dockerfile, [{ name: 'package.json', data }]);
 }
 
-function clusterRecipe(base: string): ImageRecipe {
+async function clusterRecipe(base: string): Promise<ImageRecipe> {
   const patterns = readManifest().files.flatMap((each) => (each.startsWith('!') ? [] : [each, `${each}/**/*`]));
   const names = globSync(['package.json', 'LICENSE', ...patterns], { cwd: root })
     .map((each) => each.replaceAll(sep, '/'))
@@ -53,7 +57,7 @@ function clusterRecipe(base: string): ImageRecipe {
     data: readFileSync(join(root, name)),
     mode: /^bin\/|\.sh$/u.test(name) ? 0o755 : 0o644,
   }));
-  return recipeOf('naru-cluster', `FROM ${base}\nCOPY naru ${INSTALL_DIR}\n`, files);
+  return await recipeOf('naru-cluster', `FROM ${base}\nCOPY naru ${INSTALL_DIR}\n`, files);
 }
 
 /** @throws RefusedError with the end of the build's output */
@@ -73,8 +77,8 @@ export async function buildImage(docker: DockerCli, { tag, context }: ImageRecip
 /** Builds the images that the engine lacks. @returns the tag of the cluster's image */
 export async function ensureImage(docker: DockerCli, print: (line: string) => void): Promise<string> {
   if (isSource) await makeBundles(root, () => print('bundling the components'));
-  const base = baseRecipe();
-  const cluster = clusterRecipe(base.tag);
+  const base = await baseRecipe();
+  const cluster = await clusterRecipe(base.tag);
   if ((await docker.inspect('image', cluster.tag)) !== undefined) return cluster.tag;
   if ((await docker.inspect('image', base.tag)) === undefined) {
     print(`building ${base.tag}; this needs the internet once, and can take a few minutes`);

@@ -82,7 +82,7 @@ export class ContainerRuntimes implements AsyncDisposable {
       await writeDurably(join(containerdDir, 'config.toml'), text, { mode: 0o600 });
       if (hasBuiltInNetwork) await writeCniConfig(containerdDir, { bridge, plugins });
     }
-    return new ContainerRuntimes(nodes, builtInImages(), pluginLinks.move());
+    return new ContainerRuntimes(nodes, await builtInImages(), pluginLinks.move());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -29,7 +29,7 @@ export const builtInImageNames: readonly string[] = [pauseImageName, ...helloVer
  * An archive of the images preloaded on every container node: the sandbox image, and naru.dev/hello, which responds as it does
  * under the process runtime.
  */
-export function builtInImages(): Buffer {
+export async function builtInImages(): Promise<Buffer> {
   const architecture = imageArchitecture();
   const image = (name: string, file: string, config: object = {}): ImageSource => ({
     name,
@@ -38,5 +38,5 @@ export function builtInImages(): Buffer {
     config: { Entrypoint: [`/${file}`], ...config },
   });
   const hellos = helloVersions.map((each) => image(helloName(each), 'hello', { Env: [`VERSION=${each}`] }));
-  return imageArchive(image(pauseImageName, 'pause'), ...hellos);
+  return await imageArchive(image(pauseImageName, 'pause'), ...hellos);
 }

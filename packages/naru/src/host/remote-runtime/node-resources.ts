@@ -31,7 +31,7 @@ export async function prepareHostRuntime(
 ): Promise<void> {
   // The allocated addresses are in the run directory too, so a reboot frees them.
   await writeFile(cniTemplateOf(runFolder), cniTemplate(runFolder, bridge));
-  const images = builtInImages();
+  const images = await builtInImages();
   await writeFile(builtInImagesOf(runFolder), images);
   if (runtime.name !== 'containerd') return;
   await importImagesAt(runtime.socket, Readable.from([images])).catch(({ message }: Error) =>
