@@ -3,7 +3,6 @@ import assert from 'node:assert';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { isFakeNode, isNotFound, NODE_DOWN_ANNOTATION, nodes, serviceAccounts } from '@naru/api';
 import { loadKubeconfig, RestClient, unlessGone, type RestClientOptions } from '@naru/client';
@@ -103,10 +102,8 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
   const dataDir = await guard.dataDir;
   const control = new ControlClient(dataDir);
   // The supervisor enforces the timeout, and its error names the processes that are not ready.
-  while ((await control.status().catch(() => undefined))?.ready !== true) {
-    await delay(POLL_MS);
-    signal.throwIfAborted();
-  }
+  const isReady = async () => (await control.status().catch(() => undefined))?.ready === true;
+  await until(isReady, Infinity, { signal, intervalMs: POLL_MS });
   const read = async (...path: string[]): Promise<string> => await readFile(join(dataDir, ...path), 'utf8');
   const api = await loadKubeconfig(join(dataDir, 'admin.kubeconfig'));
   if (runsController(shape, 'serviceaccount-controller')) await untilDefaultServiceAccount(api, signal);

@@ -1,4 +1,4 @@
-import { setTimeout as delay } from 'node:timers/promises';
+import { until } from '@naru/component/poll';
 import { installedVersion } from '../base/installation.ts';
 import type { ManagedProcess, ProcessStatus } from '../process/managed-process.ts';
 import { NodeCleanup } from '../process/node-cleanup.ts';
@@ -109,11 +109,9 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async #untilListening(server: ManagedProcess): Promise<void> {
-    const deadline = performance.now() + (this.#options.listenWaitMs ?? LISTEN_WAIT_MS);
-    while (server.state === 'starting' && performance.now() < deadline && !this.#stop.signal.aborted) {
-      if (await isListening(server.spec.healthUrl)) return;
-      await delay(LISTEN_POLL_MS);
-    }
+    const isOver = async () =>
+      server.state !== 'starting' || this.#stop.signal.aborted || (await isListening(server.spec.healthUrl));
+    await until(isOver, this.#options.listenWaitMs ?? LISTEN_WAIT_MS, { intervalMs: LISTEN_POLL_MS });
   }
 
   status(): ClusterStatus {

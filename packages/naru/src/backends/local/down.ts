@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
+import { until } from '@naru/component/poll';
 import { mountsBelow, unmountBelow } from '@naru/node';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import { followStopLimits, SECOND_CTRL_C } from '../../base/stop-signals.ts';
@@ -34,14 +34,9 @@ async function stopSupervisor(
   const startTime = await processStartTime(supervisorPid);
   followStopLimits(context, (ms) => void client.stop(ms).catch(() => undefined));
   const errors = await client.stopAndFollow(graceMs, context.print);
-  const deadline = performance.now() + EXIT_TIMEOUT_MS;
-  if (startTime === undefined) return errors;
-  while ((await processStartTime(supervisorPid)) === startTime) {
-    if (performance.now() > deadline)
-      throw new Error(`timed out waiting for the supervisor (pid ${supervisorPid}) to exit`);
-    await delay(POLL_MS);
-  }
-  return errors;
+  const hasExited = async () => startTime === undefined || (await processStartTime(supervisorPid)) !== startTime;
+  if (await until(hasExited, EXIT_TIMEOUT_MS, { intervalMs: POLL_MS })) return errors;
+  throw new Error(`timed out waiting for the supervisor (pid ${supervisorPid}) to exit`);
 }
 
 /** Stops the data directory's systemd unit, which would otherwise restart a supervisor that failed. @returns whether it was active */

@@ -1,5 +1,6 @@
 import { statSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { poll, until } from '@naru/component/poll';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import { commandFile } from '../../base/installation.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
@@ -72,20 +73,20 @@ async function requireQuorum(
   repaired: readonly string[] = [],
 ): Promise<void> {
   if (force || names.length === 0) return;
-  for (const deadline = performance.now() + QUORUM_WAIT_MS; ; await delay(5 * POLL_MS)) {
+  const findBlocked = async () => {
     const voters = (await readVoters(dataDir)).map(({ name, isUp }) => ({
       name,
       isUp: isUp || repaired.includes(name),
     }));
-    const name = names.find((each) => blockersOfRestart(each, voters).length > 0);
-    if (name === undefined) return;
-    if (performance.now() < deadline) continue;
-    const down = blockersOfRestart(name, voters);
-    throw new RefusedError(
-      `restarting ${name} would lose the store's quorum, because ${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down; ` +
-        'repair the store first (see `naru member list`), or pass --force',
-    );
-  }
+    return names.map((name) => ({ name, down: blockersOfRestart(name, voters) })).find(({ down }) => down.length > 0);
+  };
+  const blocked = await poll(findBlocked, (each) => !each, { timeoutMs: QUORUM_WAIT_MS, intervalMs: 5 * POLL_MS });
+  if (blocked === undefined) return;
+  const { name, down } = blocked;
+  throw new RefusedError(
+    `restarting ${name} would lose the store's quorum, because ${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down; ` +
+      'repair the store first (see `naru member list`), or pass --force',
+  );
 }
 
 /** @throws RefusedError if a supervisor that this command starts could not take over from the process `pid` */
@@ -177,12 +178,10 @@ async function reapZombies(upgrade: Upgrade, replaced: readonly ProcessStatus[])
   const { client, timeoutMs } = upgrade;
   const before = await client.status();
   if (replaced.every(({ pid }) => pid === undefined || zombieStatus(before.supervisorPid, pid) === undefined)) return;
-  let { ready } = await replaceSupervisor(upgrade, before);
+  const { ready } = await replaceSupervisor(upgrade, before);
   // The dashboard starts once the supervisor is ready.
-  for (const deadline = performance.now() + timeoutMs; before.ready && !ready && performance.now() < deadline;) {
-    await delay(POLL_MS);
-    ({ ready } = await client.status());
-  }
+  if (before.ready && !ready)
+    await until(async () => (await client.status()).ready, timeoutMs, { intervalMs: POLL_MS });
 }
 
 export async function upgradeMachine(

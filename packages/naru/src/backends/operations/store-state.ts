@@ -1,5 +1,5 @@
 /** The store's part of `naru status`, and `naru leader`. */
-import { setTimeout as delay } from 'node:timers/promises';
+import { poll } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import type { StoreMember } from '../../spec/store-members.ts';
@@ -53,9 +53,8 @@ export function storeAdvice(
 
 export async function printLeader(topology: Topology, { print }: CommandContext): Promise<void> {
   await using probe = await HealthProbe.open(topology);
-  for (const deadline = performance.now() + ELECTION_WAIT_MS; performance.now() < deadline; await delay(POLL_MS)) {
-    const leader = leaderOf(await probe.storeStatus());
-    if (leader !== undefined) return print(leader);
-  }
-  throw new RefusedError('the store has no leader; check its members with `naru status`');
+  const findLeader = async () => leaderOf(await probe.storeStatus());
+  const leader = await poll(findLeader, Boolean, { timeoutMs: ELECTION_WAIT_MS, intervalMs: POLL_MS });
+  if (leader === undefined) throw new RefusedError('the store has no leader; check its members with `naru status`');
+  print(leader);
 }

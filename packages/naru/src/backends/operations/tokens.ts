@@ -1,9 +1,9 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { formatTime, parseTime, secrets, secretTypes, type Secret } from '@naru/api';
 import type { RestClient } from '@naru/client';
 import { newKubeconfig, UsageError } from '@naru/component';
+import { until } from '@naru/component/poll';
 import { formatTable, type CommandContext } from '../../base/terminal.ts';
 import { addressesOf, missingIpv6 } from '../../host/host-addresses.ts';
 import { openToJoinedHosts } from '../../host/network/joined-hosts.ts';
@@ -72,8 +72,8 @@ export function ownCluster(topology: Topology): JoinableCluster {
 
 /** Waits for the token controller to populate the kube-proxy token Secret. */
 async function untilProxyToken(client: RestClient): Promise<void> {
-  for (const end = performance.now() + PROXY_TOKEN_TIMEOUT_MS; performance.now() < end; await delay(POLL_MS))
-    if ((await client.get(secrets, PROXY_TOKEN.name, PROXY_TOKEN)).data?.['token'] !== undefined) return;
+  const hasToken = async () => (await client.get(secrets, PROXY_TOKEN.name, PROXY_TOKEN)).data?.['token'] !== undefined;
+  if (await until(hasToken, PROXY_TOKEN_TIMEOUT_MS, { intervalMs: POLL_MS })) return;
   throw new Error('timed out waiting for the controller-manager to create the kube-proxy token; check `naru status`');
 }
 

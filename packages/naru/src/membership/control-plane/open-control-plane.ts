@@ -1,9 +1,9 @@
 /** The part of `naru token create --control-plane` that prepares the cluster for another control-plane machine. */
 import { hostname } from 'node:os';
-import { setTimeout as delay } from 'node:timers/promises';
 import { secrets, type Secret, type Stored } from '@naru/api';
 import type { RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
+import { until } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import { MACHINES } from '../../spec/machines.ts';
 import { initialMembers } from '../../spec/store-members.ts';
@@ -52,8 +52,8 @@ export async function openControlPlane(before: Topology, address: string, client
   const topology = before.options.machines === undefined ? await listFirstMachine(before, address, client) : before;
   if (topology.etcd !== undefined) return;
   await using probe = await HealthProbe.open(topology);
-  for (const deadline = performance.now() + EXPOSE_TIMEOUT_MS; performance.now() < deadline; await delay(POLL_MS))
-    if (isExposed(topology, await probe.store.state())) return;
+  const isListening = async () => isExposed(topology, await probe.store.state());
+  if (await until(isListening, EXPOSE_TIMEOUT_MS, { intervalMs: POLL_MS })) return;
   throw new RefusedError(`timed out waiting for the store to listen on ${address}; check \`naru status\``);
 }
 

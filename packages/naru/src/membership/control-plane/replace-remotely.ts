@@ -1,4 +1,4 @@
-import { setTimeout as delay } from 'node:timers/promises';
+import { poll } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import type { Topology } from '../../spec/topology.ts';
@@ -37,14 +37,11 @@ export async function replaceRemotely(
       );
     });
   print(`replacing ${name} on ${machine?.name}; its old data, if any, is kept there`);
-  for (
-    const deadline = performance.now() + timeoutMs;
-    performance.now() < deadline && !signal.aborted;
-    await delay(POLL_MS)
-  ) {
+  const isReplaced = async () => {
     const entry = entryOf(member, (await admin.state()).members);
-    if (entry !== undefined && entry.id !== oldId && !entry.isLearner) return;
-  }
+    return entry !== undefined && entry.id !== oldId && !entry.isLearner;
+  };
+  if (await poll(isReplaced, (isDone) => isDone || signal.aborted, { timeoutMs, intervalMs: POLL_MS })) return;
   throw new RefusedError(
     `the replacement has not finished yet; it continues on ${machine?.name}, where \`naru status --data-dir DIR\` shows its state`,
   );
