@@ -26,7 +26,7 @@ export async function readKeys(pki: string): Promise<ClusterKeys> {
   return keys;
 }
 
-/** Names the first key with which a cluster could not start. The data of an earlier release may lack a whole secondary CA. */
+/** Names the first key with which a cluster could not start. A data directory or backup may lack a whole secondary CA. */
 export function unusableKey(keys: ClusterKeys): string | undefined {
   for (const name of authorities) {
     const [cert, key] = [keys.get(`${name}.crt`), keys.get(`${name}.key`)];

@@ -51,7 +51,7 @@ export async function writePair(path: string, pair: KeyPairPem): Promise<void> {
 }
 
 /**
- * Converts a key from the PKCS#8 of naru 0.4 and earlier, in its own file or in a kubeconfig. The rest of the file stays.
+ * Converts a key that is stored as PKCS#8, in its own file or in a kubeconfig. The rest of the file stays.
  * @returns the key as it is now stored
  */
 export async function convertKey(path: string, key: string): Promise<string> {

@@ -24,7 +24,7 @@ import { ownershipFileSchema } from './options-file-schema.ts';
 import { readOptionsFile } from './options-file.ts';
 import { kindOf, lastGoodJoinOptions, lastGoodOptions } from './saved-options.ts';
 
-/** Written before any other file and deleted after all others. Earlier releases did not write it. */
+/** Written before any other file and deleted after all others. A data directory may lack it. */
 const OWNERSHIP_FILE = 'ownership.json';
 interface Ownership {
   readonly kind: DataDirKind;
@@ -48,7 +48,7 @@ export async function readOwnership(dataDir: string): Promise<Ownership | undefi
   return undefined;
 }
 
-/** Recognizes the directory of an earlier release even if its options file is damaged or missing. */
+/** Recognizes a data directory without an ownership file, even if its options file is damaged or missing. */
 const hasRun = (dataDir: string, name: string): boolean =>
   [files.processes, join(files.logs, `${name}.log`), `${name}.kubeconfig`].every((each) =>
     existsSync(join(dataDir, each)),
@@ -239,7 +239,7 @@ const label = (path: string, found: Dirent): string =>
   found.isSymbolicLink() ? `${path} (symbolic link, not followed)` : `${path}${found.isDirectory() ? '/' : ''}`;
 
 /**
- * Whether an images.tar is the archive of built-in images that earlier releases wrote, rather than a user's file. The index is at
+ * Whether an images.tar is an archive of the built-in images, rather than a user's file. The index is at
  * the start of that archive.
  */
 async function isBuiltInImages(path: string): Promise<boolean> {

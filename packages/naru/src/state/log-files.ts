@@ -25,7 +25,7 @@ export function logSize(path: string): number {
   }
 }
 
-/** Creates the log directory. Earlier releases let other users read the logs, which have the dashboard's token. */
+/** Creates the log directory. An existing one may be readable by other users, although the logs have the dashboard's token. */
 export async function prepareLogs(dataDir: string, names: readonly string[]): Promise<void> {
   await mkdir(join(dataDir, files.logs), { recursive: true, mode: 0o700 });
   const paths = names.map((name) => logFileOf(dataDir, name)).flatMap((path) => [path, `${path}.1`]);

@@ -46,7 +46,7 @@ export class StoreRecord {
   }
 
   /**
-   * Creates the record if there is none. Earlier releases kept no record, so the caller derives `isNew` from the cluster's other
+   * Creates the record if there is none. Existing clusters may lack it, so the caller derives `isNew` from the cluster's other
    * files.
    */
   async initialize({ isNew }: { readonly isNew: boolean }): Promise<void> {

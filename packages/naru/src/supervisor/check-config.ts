@@ -47,7 +47,7 @@ export async function checkComponentFlags(
   const byRole = Map.groupBy(settings, (each) => parseExtraConfig(each)?.role);
   const check = async ({ role, package: component, args }: ProcessSpec): Promise<void> => {
     const chosen = new Set(byRole.get(role)?.map((each) => `--${each.slice(role.length + 1)}`));
-    // A new supervisor creates the certificates that an earlier release did not have.
+    // A new supervisor creates the certificates that the data directory lacks.
     const isPending = (arg: string, value = arg.slice(arg.indexOf('=') + 1)): boolean =>
       !chosen.has(arg) && isAbsolute(value) && !existsSync(value);
     const checked =

@@ -108,7 +108,7 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
   const lookup = cachedLookup();
   for (const { port, ...backends } of forwardedPorts(topology))
     await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, ...backends, port, lookup })).start();
-  // admin.pem is the last file that the `pki` service writes. A volume of an earlier release has it, but no dashboard identity yet.
+  // admin.pem is the last file that the `pki` service writes. An existing volume may have it, and still lack the dashboard's identity.
   const needed = [files.adminPem, files.dashboardKubeconfig].map((each) => join(topology.pki, each));
   if (!(await waitForFiles(needed, context))) return 0;
   await using probe = await HealthProbe.open(topology);

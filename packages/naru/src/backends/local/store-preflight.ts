@@ -13,13 +13,13 @@ import { quorumOf } from '../../store/store-status.ts';
 
 const membersOf = ({ processes }: Topology): readonly ProcessSpec[] => processes.filter(({ role }) => role === 'kv');
 
-/** Creates the store record if it is missing: for a new cluster, or one created by a release that kept no record. */
+/** Creates the store record if it is missing. The data directory of an existing cluster may lack it too. */
 export async function openStoreRecord(topology: Topology): Promise<void> {
   if (topology.etcd === undefined)
     await new StoreRecord(topology).initialize({ isNew: !membersOf(topology).some(hasLog) });
 }
 
-/** Whether the built-in store has been bootstrapped. Without a store record (earlier releases), any Raft log counts. */
+/** Whether the built-in store has been bootstrapped. Without a store record, any Raft log counts. */
 async function isBootstrapped(topology: Topology): Promise<boolean> {
   const record = new StoreRecord(topology);
   return record.exists() ? (await record.state()) === 'existing' : membersOf(topology).some(hasLog);

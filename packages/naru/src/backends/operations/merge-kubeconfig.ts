@@ -26,7 +26,7 @@ interface Merge {
   readonly name: string;
   /** The real path of the data directory. It tells a copy of the directory from the original. */
   readonly dataDir: string;
-  /** The files that kubectl read at the time. Earlier releases did not record them. */
+  /** The files that kubectl read at the time. A record may lack them. */
   readonly paths?: readonly string[];
 }
 

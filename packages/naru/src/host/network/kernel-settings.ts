@@ -6,7 +6,7 @@ import { readOrEmpty } from '@naru/node';
 
 /**
  * The subdirectory of the run directory that stores the original sysctl values. A file's name is `SETTING@NAMESPACE`, with the inode
- * of the network namespace; earlier releases left that out.
+ * of the network namespace.
  */
 const FORMER = 'former-settings';
 

@@ -48,7 +48,7 @@ export class MachineAgreement {
   #settings: MachineReport['settings'];
   /** The keys of the API servers that are about to start. They are published first, so that two machines cannot miss each other's. */
   readonly #starting = new Map<string, EncryptionKeys>();
-  /** The keys of an API server that an earlier release started. */
+  /** The keys of an adopted API server that the record does not list. */
   #assumed: EncryptionKeys = [];
 
   private constructor(topology: () => Topology, probe: PeerProbe, record: AgreementRecord) {
@@ -99,7 +99,7 @@ export class MachineAgreement {
 
   /** The decision for a machine that is about to start. */
   async checkStart({ before, isForced, isUnattended }: Start): Promise<Verdict> {
-    // An earlier release has recorded no keys.
+    // A record may lack the served keys.
     const keys = this.#record.served === undefined ? await readEncryptionKeys(before) : undefined;
     if (keys !== undefined)
       this.#record = { ...this.#record, served: this.#apiservers.map((name) => ({ name, keys })) };

@@ -15,7 +15,7 @@ const CONNECT_TIMEOUT_MS = 2000;
 /** How long a restored machine warns of the earlier store's machines. Their addresses may have new owners by then. */
 const FORMER_MS = 30 * 86_400_000;
 
-/** Whether the URL is served with a certificate from one of these CAs. That needs no credentials, quorum or recent release. */
+/** Whether the URL is served with a certificate from one of these CAs. That needs no credentials or quorum. */
 async function isServed(url: string, ca: readonly string[]): Promise<boolean> {
   const { hostname: host, port } = new URL(url);
   const socket = connect({ host, port: Number(port), ca: [...ca], allowPartialTrustChain: true }).on(

@@ -47,7 +47,7 @@ export async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<s
 export async function fetchSettings(client: RestClient): Promise<ClusterSettings> {
   const { data = {} } = await client.get(configMaps, NETWORK.name, NETWORK);
   const secret = await client.get(secrets, CREDENTIALS.name, CREDENTIALS).catch((error: unknown) => {
-    // An earlier release has created the token.
+    // A cluster may lack the Secret, or the role that lets a token read it.
     if (!isStatusError(error) || !['Forbidden', 'NotFound'].includes(error.reason)) throw error;
   });
   return decodeSettings(data, secret?.data);
