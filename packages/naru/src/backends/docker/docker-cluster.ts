@@ -12,7 +12,6 @@ import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { exampleFileFrom } from '../../daemon/dashboard/host-dashboard.ts';
 import { DockerCli, type DockerProcess } from '../../host/docker-cli.ts';
 import { addressesOf } from '../../host/host-addresses.ts';
-import { files } from '../../spec/data-dir-layout.ts';
 import { hideFromGit } from '../../state/data-dir.ts';
 import { credentialFiles, type ClusterRecord, type LaunchOptions } from './cluster-record.ts';
 import { INNER_DATA_DIR, VOLUME_DIR } from './container-spec.ts';
@@ -118,11 +117,8 @@ export class DockerCluster {
   async copyCredentials(): Promise<void> {
     await hideFromGit(this.dataDir);
     for (const file of credentialFiles) {
-      const read = this.docker.output(['exec', this.name, 'cat', `${INNER_DATA_DIR}/${file}`]);
-      // The container may still run a release without monitoring.pem.
-      const text = await (file === files.monitoringPem ? read.catch(() => undefined) : read);
-      if (text !== undefined)
-        await writeDurably(join(this.dataDir, file), text, { mode: 0o600, createDirectory: false });
+      const text = await this.docker.output(['exec', this.name, 'cat', `${INNER_DATA_DIR}/${file}`]);
+      await writeDurably(join(this.dataDir, file), text, { mode: 0o600, createDirectory: false });
     }
   }
 
