@@ -65,7 +65,7 @@ async function fail(t: Test, victim: string, whileOff = async (): Promise<void> 
 }
 
 await runScenario(t, cluster, {
-  'the current version takes over a cluster of release 0.1.0-2, and gives it an address pool': async (t) => {
+  'the current version starts a stopped cluster of release 0.1.0-2, and gives it an address pool': async (t) => {
     const address = machines.addressOf('first');
     machines.install('first', release);
     await machines.naru('first', 'up', '--detach', '--runtime=containerd', `--listen=${address}`);

@@ -1,6 +1,5 @@
-// Three control-plane machines of a release are upgraded one at a time. Those of 0.1.0-3, the first to have them, publish no reports;
-// later ones do.
-import t, { type Test } from '@naru/testkit/tap';
+// Three control-plane machines of the previous release are upgraded one at a time.
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { ensureRelease } from '../../scripts/earlier-commit.ts';
@@ -14,7 +13,8 @@ await requireContainerd(t);
 
 const all = ['first', 'second', 'third'];
 
-async function upgradeFrom(t: Test, release: string): Promise<void> {
+await t.test(`machines of ${newestRelease.version} are upgraded`, async (t) => {
+  const release = await ensureRelease(newestRelease.version);
   await using cluster = await MachineCluster.boot(all);
   const { machines } = cluster;
 
@@ -27,7 +27,7 @@ async function upgradeFrom(t: Test, release: string): Promise<void> {
   }
 
   await runScenario(t, cluster, {
-    'the earlier release creates the cluster': async (t) => {
+    'the previous release creates the cluster': async (t) => {
       for (const each of all) machines.install(each, release);
       const listen = `--listen=${machines.addressOf('first')}`;
       await machines.naru('first', 'up', '--detach', '--runtime=containerd', listen, '--nodes=1', '--apiservers=1');
@@ -60,7 +60,4 @@ async function upgradeFrom(t: Test, release: string): Promise<void> {
       t.match(stderr, /first \S+ differs in --legacy-tokens[^]*second \S+ differs in --legacy-tokens/u);
     },
   });
-}
-
-for (const release of ['0.1.0-3', newestRelease.version] as const)
-  await t.test(`machines of ${release} are upgraded`, async (t) => await upgradeFrom(t, await ensureRelease(release)));
+});

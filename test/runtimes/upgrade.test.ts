@@ -1,18 +1,19 @@
-// `naru upgrade` of a control-plane machine and a worker that run under release 0.1.0-2, and then under this version.
+// `naru upgrade` of a control-plane machine and a worker that run under the previous release, and then under this version.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { BUSYBOX_IMAGE as image, loadBusybox } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { startMachines } from '../containers/machines.ts';
 import { ensureRelease } from '../../scripts/earlier-commit.ts';
+import { newestRelease } from '../../scripts/releases.ts';
 import { underTraffic } from '../e2e/steady-requests.ts';
 import { zombiesOf } from '../e2e/zombies.ts';
 
 await requireContainerd(t);
-const release = await ensureRelease('0.1.0-2');
+const release = await ensureRelease(newestRelease.version);
 
 const names = ['first', 'worker'] as const;
 const { machines, dir, portBase } = await startMachines(t, names);
@@ -94,7 +95,7 @@ async function upgradeAll(test: Test, targets: readonly string[], from: RegExp):
   test.equal(await kubectl('exec', 'on-worker', '--', 'cat', '/www/index.html'), 'on-worker\n');
 }
 
-await t.test('machines that run under release 0.1.0-2 are taken over, and their containers keep running', async (t) => {
+await t.test('machines of the previous release are taken over, and their containers keep running', async (t) => {
   for (const each of names) machines.install(each, release);
   const flags = ['--nodes=1', '--runtime=containerd', `--listen=${machines.addressOf('first')}`];
   await machines.naru('first', 'up', '--detach', `--port-base=${portBase}`, ...flags);
@@ -109,15 +110,14 @@ await t.test('machines that run under release 0.1.0-2 are taken over, and their 
   await kubectl('apply', '-f', manifest);
   await kubectl('wait', 'pod', '--all', '--for=condition=Ready', '--timeout=120s');
   for (const each of names) machines.install(each);
-  // That release's DNS server and userspace NodePorts cannot share their ports with a successor.
-  await upgradeAll(t, throughKernel, /upgrading from an earlier release to /u);
+  await upgradeAll(t, [...throughKernel, ...throughUserspace], containing(`upgrading from ${newestRelease.version}`));
 });
 
 await t.test('an upgrade from this version fails no request through the kernel or a userspace proxy', async (t) => {
   await upgradeAll(t, [...throughKernel, ...throughUserspace], /upgrading from \d/u);
 });
 
-await t.test('the routes of the earlier release are removed with the machines', async (t) => {
+await t.test('the routes of the previous release are removed with the machines', async (t) => {
   for (const each of names.toReversed()) await machines.naru(each, 'down', '--grace-period=0s');
   t.strictSame(await Promise.all(names.map(routesOf)), pristineRoutes);
 });
