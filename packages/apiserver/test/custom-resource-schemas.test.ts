@@ -165,6 +165,8 @@ await t.test('a CRD is not established until its caBundle is valid', async (t) =
   await setBundle(null);
   t.equal((await getSettled(pathOf('bundles'))).status, 200);
   t.equal((await setBundle('Cg==')).status, 422);
+  const sequence = '-----BEGIN CERTIFICATE-----\nMIEBAA==\n-----END CERTIFICATE-----\n';
+  t.match((await setBundle(btoa(sequence))).text, /no valid certificate authority data seen/u);
 });
 
 await t.test('apply cannot create an object while its CRD is terminating', async (t) => {

@@ -50,7 +50,15 @@ export { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, signJwt, verifyJwt, type C
 export { encodePrivateKey, jwsAlgorithmOf, parseServiceAccountKey, parseServiceAccountPublicKeys } from './pki/keys.ts';
 export { needsRenewal } from './pki/renewal.ts';
 export { keyPairProblem } from './pki/key-pair-problem.ts';
-export { certificateIn, certificatesIn, dnsNamesOf, encodePem, hasCaBit, pemBlocks } from './pki/pem.ts';
+export {
+  certificateIn,
+  certificatesIn,
+  dnsNamesOf,
+  encodePem,
+  hasCaBit,
+  pemBlocks,
+  validCertificatesOf,
+} from './pki/pem.ts';
 export { emptyRequestOf, publicKeyOfRequest, requestProblem, signatureProblem } from './pki/request-signature.ts';
 export {
   certificatesOf,

@@ -2,10 +2,10 @@
  * Opens verified TLS connections to webhooks and extension API servers. OpenSSL takes a certificate for self-signed if it has its issuer's name and no key
  * identifiers, as when both names are empty. Go checks the signature instead, so such certificates are verified here.
  */
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { trustedAuthorities } from '@naru/component';
+import { trustedAuthorities, validCertificatesOf } from '@naru/component';
 import { buildConnector } from 'undici';
 
 interface ConnectorOptions {
@@ -53,7 +53,7 @@ function certificateProblem(socket: TLSSocket, { ca, serverName, now }: Connecto
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') return expired;
   if (code !== 'DEPTH_ZERO_SELF_SIGNED_CERT' || leaf === undefined)
     return unknownAuthorityCodes.has(code) ? unknownAuthority : code;
-  const issuers = certificatesOf(ca).filter((each) => hasIssued(each, leaf));
+  const issuers = validCertificatesOf(ca).filter((each) => hasIssued(each, leaf));
   if (issuers.length === 0) return unknownAuthority;
   if (!isCurrent(leaf, now()) || !issuers.some((each) => isCurrent(each, now()))) return expired;
   if (!allowsServing(leaf)) return 'x509: certificate specifies an incompatible key usage';
@@ -71,17 +71,6 @@ const unknownAuthorityCodes: ReadonlySet<string> = new Set([
   'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ]);
-
-/** Skips malformed certificates, as Go does. */
-function certificatesOf(bundle: string): X509Certificate[] {
-  return (bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu) ?? []).flatMap((pem) => {
-    try {
-      return [new X509Certificate(pem)];
-    } catch {
-      return [];
-    }
-  });
-}
 
 /** An issuer with name constraints never qualifies, because they are not evaluated here. */
 function hasIssued(issuer: X509Certificate, leaf: X509Certificate): boolean {

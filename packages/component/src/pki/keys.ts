@@ -1,5 +1,6 @@
 /** The types and encodings of keys that Kubernetes accepts. OpenSSL knows more, but Go peers could not use them. */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
+import { encodePem, pemBlocks } from './pem.ts';
 
 const keyTypes = ['rsa', 'prime256v1', 'secp384r1', 'secp521r1', 'ed25519'] as const;
 
@@ -58,9 +59,9 @@ export function parseServiceAccountKey(pem: string): KeyObject {
  * @throws Error if no key remains
  */
 export function parseServiceAccountPublicKeys(pem: string): KeyObject[] {
-  const keys = pem.split(/(?=-----BEGIN )/u).flatMap((block) => {
+  const keys = pemBlocks(pem).flatMap((block) => {
     try {
-      const key = createPublicKey(block);
+      const key = createPublicKey(encodePem(block));
       jwsAlgorithmOf(key);
       return [key];
     } catch {

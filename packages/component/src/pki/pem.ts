@@ -41,6 +41,12 @@ export function certificateIn(bytes: Buffer): X509Certificate | undefined {
   }
 }
 
+/** The certificates of a CA bundle. Anything else is skipped, as by Go's `AppendCertsFromPEM`. */
+export const validCertificatesOf = (bundle: string): X509Certificate[] =>
+  pemBlocks(bundle).flatMap(({ type, hasHeaders, bytes }) =>
+    type === 'CERTIFICATE' && !hasHeaders ? (certificateIn(bytes) ?? []) : [],
+  );
+
 /** Undefined if the bytes are not a series of certificates in DER. */
 export function certificatesIn(bytes: Buffer): X509Certificate[] | undefined {
   const certificates: X509Certificate[] = [];

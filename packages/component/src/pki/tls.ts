@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { createSecureContext, getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { messageOf } from '../message-of.ts';
 import { keyTypeOf, parsePrivateKey } from './keys.ts';
+import { pemBlocks } from './pem.ts';
 import { readAsciiText } from '../configuration/read-file.ts';
 
 /** Paths of PEM files, as given by flags. */
@@ -19,11 +20,11 @@ export interface TlsMaterial {
   readonly key?: string;
 }
 
-const pemBlock = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu;
-
 /** @throws Error if the bundle has no certificate, or an invalid one. */
 export function certificatesOf(pem: string): X509Certificate[] {
-  const certificates = [...pem.matchAll(pemBlock)].map(([block]) => new X509Certificate(block));
+  const certificates = pemBlocks(pem).flatMap(({ type, bytes }) =>
+    type === 'CERTIFICATE' ? new X509Certificate(bytes) : [],
+  );
   if (certificates.length === 0) throw new Error('no certificate found');
   return certificates;
 }

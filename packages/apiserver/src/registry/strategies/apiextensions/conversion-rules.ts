@@ -10,6 +10,7 @@ import {
   type CustomResourceDefinition,
   type FieldError,
 } from '@naru/api';
+import { pemBlocks, validCertificatesOf } from '@naru/component';
 import { clientConfigErrors } from '../admissionregistration/webhook-client-config.ts';
 import { reviewVersionErrors } from '../admissionregistration/webhook-rules.ts';
 
@@ -47,10 +48,9 @@ export function conversionErrors(conversion: Conversion | undefined): FieldError
 export function caBundleErrors(conversion: Conversion | undefined): FieldError[] {
   const caBundle = conversion?.webhook?.clientConfig?.caBundle ?? '';
   const pem = Buffer.from(caBundle, 'base64').toString();
-  const blocks = [...pem.matchAll(/^-----BEGIN ([A-Z\d ]+)-----([^-]*)-----END \1-----/gmu)];
-  if (caBundle === '' || blocks.some(([, type, text = '']) => type === 'CERTIFICATE' && isDerSequence(text))) return [];
+  if (caBundle === '' || validCertificatesOf(pem).length > 0) return [];
   const problem =
-    blocks.length === 0 ? 'unable to parse bytes as PEM block' : 'no valid certificate authority data seen';
+    pemBlocks(pem).length === 0 ? 'unable to parse bytes as PEM block' : 'no valid certificate authority data seen';
   return [
     fieldInvalid(
       'spec.conversion.webhookClientConfig.caBundle',
@@ -58,12 +58,4 @@ export function caBundleErrors(conversion: Conversion | undefined): FieldError[]
       `unable to load root certificates: ${problem}`,
     ),
   ];
-}
-
-/** Whether base64 text has the outer structure of a certificate: one DER sequence with a length of one or two bytes. */
-function isDerSequence(text: string): boolean {
-  const der = Buffer.from(text, 'base64');
-  const lengthBytes = (der[1] ?? 0) - 0x80;
-  if (der[0] !== 0x30 || der.length < 4 || (lengthBytes !== 1 && lengthBytes !== 2)) return false;
-  return der.length === 2 + lengthBytes + der.readUIntBE(2, lengthBytes);
 }
