@@ -1,11 +1,13 @@
 /** The verification of ID tokens and of their distributed claims. */
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, sign } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { issueJwt, silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { getGlobalDispatcher } from 'undici';
+import { OidcIssuer } from '../src/authentication/oidc-issuer.ts';
 import { claimMapping } from '../src/authentication/claim-mapping.ts';
 import { OidcAuthenticator } from '../src/authentication/oidc-authenticator.ts';
 
@@ -119,3 +121,12 @@ await t.test(
     }
   },
 );
+
+await t.test("a token is refused with the reason if the issuer's RSA key has 1024 bits", async (t) => {
+  const short = generateKeyPairSync('rsa', { modulusLength: 1024 });
+  publish(iss, short);
+  const input = `${Buffer.from('{"alg":"RS256"}').toString('base64url')}.e30`;
+  const token = `${input}.${sign('sha256', Buffer.from(input), short.privateKey).toString('base64url')}`;
+  const issuer = new OidcIssuer(iss, getGlobalDispatcher());
+  await t.rejects(issuer.hasSigned(token, { alg: 'RS256', kid: undefined }), /the RSA key has only 1024 bits/u);
+});

@@ -47,6 +47,20 @@ await t.test('start accepts certificates, keys and tokens as text', async (t) =>
   t.match(await post('serviceaccounts/a/token', { spec: {} }), { status: { token: /^ey/u } });
 });
 
+await t.test('a service account key of 1024 bits is refused, with the name of its flag', async (t) => {
+  await using store = await startVirtualStore();
+  const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 1024 });
+  const key = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+  const { serviceAccounts: defaults } = await toOptions(flagsFor(store.clientUrl));
+  for (const [change, message] of [
+    [{ signingKey: key }, /--service-account-signing-key-file: the RSA key has only 1024 bits/u],
+    [{ keys: [key] }, /--service-account-key-file: the RSA key has only 1024 bits/u],
+  ] as const) {
+    const serviceAccounts = { ...defaults, issuers: ['https://issuer.example'], ...change };
+    await t.rejects(ApiFixture.start(store, { serviceAccounts }), message);
+  }
+});
+
 await t.test("a server uses the environment's clock and UIDs, and leaves no timer behind", async (t) => {
   await using store = await startVirtualStore();
   const clock = new VirtualClock();

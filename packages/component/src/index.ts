@@ -46,8 +46,14 @@ export {
   type ClientCertificate,
 } from './pki/client-certificates.ts';
 export { DynamicTls, renewServer, RenewedConnections } from './pki/dynamic-tls.ts';
-export { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, signJwt, verifyJwt, type Claims } from './pki/jwt.ts';
-export { encodePrivateKey, jwsAlgorithmOf, parseServiceAccountKey, parseServiceAccountPublicKeys } from './pki/keys.ts';
+export { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, type Claims } from './pki/jwt.ts';
+export {
+  checkJwtKeySize,
+  encodePrivateKey,
+  jwsAlgorithmOf,
+  parseServiceAccountKey,
+  parseServiceAccountPublicKeys,
+} from './pki/keys.ts';
 export { needsRenewal } from './pki/renewal.ts';
 export { keyPairProblem } from './pki/key-pair-problem.ts';
 export {

@@ -78,7 +78,7 @@ export class OidcAuthenticator {
     } catch (error) {
       if (error instanceof ClaimError)
         this.#logger.info({ why: error.message }, 'rejected an OIDC token because of its claims');
-      else this.#logger.warn({ err: error }, 'failed to fetch the signing keys or claims of the OIDC issuer');
+      else this.#logger.warn({ err: error }, 'failed to fetch or use the signing keys or claims of the OIDC issuer');
       return undefined;
     }
   }

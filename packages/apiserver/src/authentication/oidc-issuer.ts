@@ -1,6 +1,6 @@
 /** Verifies the tokens of one OIDC issuer. Its signing keys come from its discovery document (OpenID Connect Discovery 1.0). */
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
-import { isJwtSignedBy, timeoutSignal } from '@naru/component';
+import { checkJwtKeySize, isJwtSignedBy, timeoutSignal } from '@naru/component';
 import { interceptors, request, type Dispatcher } from 'undici';
 import { responseText } from '../webhook/response-text.ts';
 
@@ -43,7 +43,7 @@ export class OidcIssuer {
 
   /**
    * A token that no known key verifies causes a fetch, as upstream, because the issuer may have rotated its keys. Concurrent calls
-   * share one fetch. @throws Error if the keys cannot be fetched
+   * share one fetch. @throws Error if the keys cannot be fetched, or the token's key is too short
    */
   async hasSigned(token: string, { alg, kid }: { readonly alg: string; readonly kid: unknown }): Promise<boolean> {
     const candidates = (): KeyObject[] =>
@@ -53,7 +53,9 @@ export class OidcIssuer {
         .map((each) => each.key);
     if (await isJwtSignedBy(token, candidates(), alg)) return true;
     await (this.#fetching ??= this.#fetchKeys().finally(() => (this.#fetching = undefined)));
-    return await isJwtSignedBy(token, candidates(), alg);
+    if (await isJwtSignedBy(token, candidates(), alg)) return true;
+    for (const key of candidates()) checkJwtKeySize(key);
+    return false;
   }
 
   async #fetchKeys(): Promise<void> {

@@ -2,7 +2,7 @@
  * Signs JWTs and verifies their signatures with jose, which is loaded on first use. Callers check the claims, because the rules for
  * expiry and audience differ between service account, OIDC and etcd tokens.
  */
-import { constants, createHash, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
+import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
 import { jwsAlgorithmOf } from './keys.ts';
 
 export type Claims = Readonly<Record<string, unknown>>;
@@ -52,7 +52,6 @@ function decodePart(part: string | undefined): Claims | undefined {
 
 /** Signs the claims as a compact JWS. The default header is that of a service account token. */
 export async function issueJwt(claims: Claims, key: KeyObject, header = serviceAccountHeader(key)): Promise<string> {
-  if (isShortRsaKey(key)) return signSync(claims, key, header);
   const { CompactSign } = await import('jose/jws/compact/sign');
   return await new CompactSign(Buffer.from(JSON.stringify(claims))).setProtectedHeader({ ...header }).sign(key);
 }
@@ -64,48 +63,11 @@ export async function issueJwt(claims: Claims, key: KeyObject, header = serviceA
 export async function isJwtSignedBy(token: string, keys: readonly KeyObject[], alg?: string): Promise<boolean> {
   const { compactVerify } = await import('jose/jws/compact/verify');
   for (const key of keys) {
-    const expected = alg ?? jwsAlgorithmOf(key);
-    const isSigned = isShortRsaKey(key)
-      ? /^[RP]S(?:256|384|512)$/u.test(expected) && verifySync(token, key, expected)
-      : await compactVerify(token, key, { algorithms: [expected] }).then(
-          () => true,
-          () => false,
-        );
+    const isSigned = await compactVerify(token, key, { algorithms: [alg ?? jwsAlgorithmOf(key)] }).then(
+      () => true,
+      () => false,
+    );
     if (isSigned) return true;
   }
   return false;
-}
-
-/** jose refuses RSA keys below 2048 bits, but Kubernetes and earlier releases accept them. They use the node:crypto functions below. */
-function isShortRsaKey(key: KeyObject): boolean {
-  return key.asymmetricKeyType === 'rsa' && (key.asymmetricKeyDetails?.modulusLength ?? 0) < 2048;
-}
-
-const digestOf = (alg: string): string => `sha${alg.slice(2)}`;
-
-const keyOptions = (key: KeyObject, alg: string) =>
-  alg.startsWith('PS')
-    ? { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST }
-    : { key, dsaEncoding: 'ieee-p1363' as const };
-
-function signSync(claims: Claims, key: KeyObject, header: JwsHeader): string {
-  const input = [header, claims].map((each) => Buffer.from(JSON.stringify(each)).toString('base64url')).join('.');
-  return `${input}.${sign(digestOf(header.alg), Buffer.from(input), keyOptions(key, header.alg)).toString('base64url')}`;
-}
-
-function verifySync(token: string, key: KeyObject, alg: string): boolean {
-  if (decodeJwt(token)?.header['alg'] !== alg) return false;
-  const dot = token.lastIndexOf('.');
-  const signature = Buffer.from(token.slice(dot + 1), 'base64url');
-  return verify(digestOf(alg), Buffer.from(token.slice(0, dot)), keyOptions(key, alg), signature);
-}
-
-/** @deprecated Use `issueJwt`. */
-export function signJwt(claims: Claims, privateKey: KeyObject): string {
-  return signSync(claims, privateKey, serviceAccountHeader(privateKey));
-}
-
-/** @deprecated Use `isJwtSignedBy`. */
-export function verifyJwt(token: string, publicKeys: readonly KeyObject[]): boolean {
-  return publicKeys.some((key) => verifySync(token, key, jwsAlgorithmOf(key)));
 }

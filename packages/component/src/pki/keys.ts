@@ -46,17 +46,27 @@ export function jwsAlgorithmOf(key: KeyObject): string {
   return alg;
 }
 
+const RSA_BITS_MIN = 2048;
+
+/** @throws Error for an RSA key that is too short to sign or verify a JWT (RFC 7518, 3.3), which jose would refuse on each use */
+export function checkJwtKeySize({ asymmetricKeyDetails }: KeyObject): void {
+  const bits = asymmetricKeyDetails?.modulusLength ?? Infinity;
+  if (bits < RSA_BITS_MIN)
+    throw new Error(`the RSA key has only ${bits} bits; replace it with one of at least ${RSA_BITS_MIN}`);
+}
+
 /** Reads the key that signs service account tokens. @throws Error if there is none, or it cannot sign them */
 export function parseServiceAccountKey(pem: string): KeyObject {
   const key = parsePrivateKey(pem);
   jwsAlgorithmOf(key);
+  checkJwtKeySize(key);
   return key;
 }
 
 /**
  * Reads the keys that verify service account tokens, from any number of public keys, private keys and certificates. Other blocks
  * and other types of key are skipped, as upstream.
- * @throws Error if no key remains
+ * @throws Error if no key remains, or one is too short
  */
 export function parseServiceAccountPublicKeys(pem: string): KeyObject[] {
   const keys = pemBlocks(pem).flatMap((block) => {
@@ -69,5 +79,6 @@ export function parseServiceAccountPublicKeys(pem: string): KeyObject[] {
     }
   });
   if (keys.length === 0) throw new Error('data does not contain any valid RSA or ECDSA public keys');
+  for (const key of keys) checkJwtKeySize(key);
   return keys;
 }

@@ -1,5 +1,5 @@
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
-import { decodeJwt, isJwtSignedBy, issueJwt } from '@naru/component';
+import { checkJwtKeySize, decodeJwt, isJwtSignedBy, issueJwt } from '@naru/component';
 import type { AuthInfo } from '../auth/auth-store.ts';
 
 /** etcd's signing methods and the kind of key each takes. */
@@ -36,7 +36,7 @@ export class SignedTokens {
   readonly #ttlSeconds: number;
   readonly #nowSeconds: () => number;
 
-  /** @throws Error if the key is missing or does not match the signing method */
+  /** @throws Error if the key is missing, is too short, or does not match the signing method */
   constructor(options: {
     readonly method: SignMethod;
     /** PEM keys. Without the private key, tokens can only be verified. For HMAC, either key is the shared secret. */
@@ -61,6 +61,7 @@ export class SignedTokens {
     const type = this.#verifyKey.asymmetricKeyType ?? '';
     if (type !== keyTypes[options.method])
       throw new Error(`key type ${type} does not match sign-method ${options.method}`);
+    checkJwtKeySize(this.#verifyKey);
   }
 
   /** Issues a token; undefined if this member has no private key. */

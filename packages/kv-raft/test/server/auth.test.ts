@@ -240,3 +240,9 @@ await t.test(
     );
   },
 );
+
+await t.test('an RSA key of 1024 bits is refused for JWTs', async (t) => {
+  const { publicKey } = generateKeyPairSync('rsa', { modulusLength: 1024 });
+  const options = { publicKey: Buffer.from(publicKey.export({ type: 'spki', format: 'pem' })), ttlSeconds: 60 };
+  t.throws(() => new SignedTokens({ ...options, method: 'RS256', nowSeconds: () => 0 }), /has only 1024 bits/u);
+});
