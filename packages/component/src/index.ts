@@ -33,11 +33,10 @@ export {
   newCertificate,
   newCertificateRequest,
   newPrivateKey,
-  parseCertificateRequest,
   selfSign,
 } from './pki/certificate-issuing.ts';
 export type { AlternativeName, CertificateProfile, KeyPairPem, SubjectFields } from './pki/certificate-issuing.ts';
-export type { RequestedCertificate } from './pki/certificate-request.ts';
+export { parseCertificateRequest, requestProblem, type RequestedCertificate } from './pki/certificate-request.ts';
 export { readSubject, type CertificateSubject } from './pki/certificate-subject.ts';
 export {
   clientCertificateOptions,
@@ -65,7 +64,7 @@ export {
   pemBlocks,
   validCertificatesOf,
 } from './pki/pem.ts';
-export { emptyRequestOf, publicKeyOfRequest, requestProblem, signatureProblem } from './pki/request-signature.ts';
+export { emptyRequestOf, publicKeyOfRequest, signatureProblem } from './pki/request-signature.ts';
 export {
   certificatesOf,
   checkTls,

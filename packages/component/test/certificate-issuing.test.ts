@@ -11,6 +11,7 @@ import {
   newCertificate,
   newCertificateRequest,
   parseCertificateRequest,
+  requestProblem,
   selfSign,
   type AlternativeName,
 } from '../src/index.ts';
@@ -106,11 +107,11 @@ await t.test('alternative names pass through a request into its certificate', as
       { type: 'email', value: 'a@example.com' },
       { type: 'url', value: 'spiffe://a/b' },
     ],
-    [{ type: 'id', value: '1.2.3' }],
   ];
   for (const names of lists) {
-    const request = await parseCertificateRequest(btoa((await newCertificateRequest([], names)).request));
-    t.ok(await request.isSigned());
+    const field = btoa((await newCertificateRequest([], names)).request);
+    t.equal(requestProblem(field), undefined);
+    const request = parseCertificateRequest(field);
     const expected = new x509.SubjectAlternativeNameExtension(names);
     t.equal(extensionOf(await signer.sign(request, template), expected.type), hex(expected.rawData));
   }

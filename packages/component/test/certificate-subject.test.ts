@@ -11,7 +11,7 @@ async function readBoth(
   subject: SubjectFields,
 ): Promise<{ readonly certified: CertificateSubject; readonly requested: CertificateSubject }> {
   const { cert } = await authority.issue({ subject });
-  const { requested } = await parseCertificateRequest(await signingRequestFor(subject));
+  const { requested } = parseCertificateRequest(await signingRequestFor(subject));
   return {
     certified: readSubject(new X509Certificate(cert).toLegacyObject().subject),
     requested: { commonName: requested.commonName, organizations: requested.organizations },
@@ -51,10 +51,10 @@ await t.test('a CSR and its certificate yield the same subject in every string e
 
 await t.test('a malformed CSR is refused', async (t) => {
   const { cert } = await authority.issue({ subject: [{ CN: ['x'] }] });
-  await t.rejects(parseCertificateRequest(''), /PEM block type must be CERTIFICATE REQUEST/u);
-  await t.rejects(parseCertificateRequest(btoa(cert)), /PEM block type must be CERTIFICATE REQUEST/u);
+  t.throws(() => parseCertificateRequest(''), /PEM block type must be CERTIFICATE REQUEST/u);
+  t.throws(() => parseCertificateRequest(btoa(cert)), /PEM block type must be CERTIFICATE REQUEST/u);
   const pem = '-----BEGIN CERTIFICATE REQUEST-----\nMAA=\n-----END CERTIFICATE REQUEST-----\n';
-  await t.rejects(parseCertificateRequest(btoa(pem)), /does not match to CertificationRequest/u);
+  t.throws(() => parseCertificateRequest(btoa(pem)), /malformed certificate request/u);
 });
 
 await t.test("a certificate's subject may carry the user's UID", async (t) => {

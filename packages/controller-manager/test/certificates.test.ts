@@ -197,7 +197,7 @@ await t.test('approved requests are signed with ECDSA and RSA keys', async (t) =
     t.ok(
       certificate.publicKey.equals(
         createPublicKey({
-          key: Buffer.from((await parseCertificateRequest(btoa(pem))).publicKey.rawData),
+          key: parseCertificateRequest(btoa(pem)).subject.publicKey,
           type: 'spki',
           format: 'der',
         }),

@@ -65,7 +65,7 @@ class SigningApi implements AsyncDisposable {
   async sign(nowMs: number): Promise<CertificateSigningRequest> {
     const request = await this.next();
     const validity = { notBeforeMs: nowMs, notAfterMs: nowMs + 100 * DAY_MS };
-    const certificate = await signer.sign(await parseCertificateRequest(request.spec.request), validity);
+    const certificate = await signer.sign(parseCertificateRequest(request.spec.request), validity);
     await this.answer(request, { certificate: btoa(certificate) });
     return request;
   }

@@ -113,12 +113,15 @@ export const certificateSubjectRestriction: AdmissionPlugin = {
   name: 'CertificateSubjectRestriction',
   handles: (operation, resource, subresource) =>
     operation === 'CREATE' && subresource === '' && isResource(resource, GROUP, RESOURCE),
-  async validate(attributes) {
+  validate(attributes) {
     const request = attributes.object as CertificateSigningRequest | undefined;
     if (request?.spec.signerName !== signerNames.client) return;
-    const { requested } = await parseCertificateRequest(request.spec.request).catch((error: unknown) => {
+    let requested;
+    try {
+      ({ requested } = parseCertificateRequest(request.spec.request));
+    } catch (error) {
       throw refuse(attributes, `failed to parse CSR: ${(error as Error).message}`);
-    });
+    }
     if (requested.organizations.includes(MASTERS))
       throw refuse(attributes, `use of ${signerNames.client} signer with ${MASTERS} group is not allowed`);
   },

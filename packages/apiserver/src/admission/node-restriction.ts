@@ -304,13 +304,16 @@ function restrictSlices({ attributes, node }: Restriction): void {
 
 const kubeletSigners: readonly string[] = [signerNames.kubeletServing, signerNames.kubeletClient];
 
-async function restrictSigningRequests({ attributes, node }: Restriction): Promise<void> {
+function restrictSigningRequests({ attributes, node }: Restriction): void {
   if (attributes.operation !== 'CREATE') return;
   const { spec } = attributes.object as unknown as CertificateSigningRequest;
   if (!kubeletSigners.includes(spec.signerName)) return;
-  const { requested } = await parseCertificateRequest(spec.request).catch((error: unknown) => {
+  let requested;
+  try {
+    ({ requested } = parseCertificateRequest(spec.request));
+  } catch (error) {
     throw refuse(attributes, `unable to parse csr: ${(error as Error).message}`);
-  });
+  }
   if (requested.commonName !== `system:node:${node}`)
     throw refuse(attributes, `can only create a node CSR with CN=system:node:${node}`);
 }

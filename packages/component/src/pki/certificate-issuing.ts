@@ -1,6 +1,6 @@
 /**
- * Writes certificates (RFC 5280) and certificate signing requests (RFC 2986). The X.509 library is left to parsing requests, because
- * loading it would add a tenth to the start time of an embedded cluster. All PEM output ends with a newline, so files can be concatenated.
+ * Writes certificates (RFC 5280) and certificate signing requests (RFC 2986).
+ * All PEM output ends with a newline, so files can be concatenated.
  */
 import {
   createHash,
@@ -14,8 +14,13 @@ import {
   type KeyObject,
 } from 'node:crypto';
 import { isIP } from 'node:net';
-import type { JsonGeneralName } from '@peculiar/x509';
-import type { CertificateRequest } from './certificate-request.ts';
+import {
+  ATTRIBUTES_TAG,
+  EXTENSION_REQUEST,
+  nameTags,
+  SUBJECT_ALT_NAME,
+  type CertificateRequest,
+} from './certificate-request.ts';
 import { contentOf, der, membersOf, oid, type Tag } from './der.ts';
 import { encodePrivateKey, keyTypeOf, type KeyType } from './keys.ts';
 import { encodePem } from './pem.ts';
@@ -30,7 +35,10 @@ export interface KeyPairPem {
 export type SubjectFields = readonly Readonly<Record<string, readonly (string | Readonly<Record<string, string>>)[]>>[];
 
 /** A subject alternative name. */
-export type AlternativeName = JsonGeneralName;
+export interface AlternativeName {
+  readonly type: keyof typeof nameTags;
+  readonly value: string;
+}
 
 /** The validity and constraints of a certificate. */
 export interface CertificateProfile {
@@ -51,12 +59,7 @@ export interface CertificateTemplate extends CertificateProfile {
   readonly names?: readonly AlternativeName[];
 }
 
-/** The names and public key that a certificate binds, each in DER. */
-interface Subject {
-  readonly name: Buffer;
-  readonly publicKey: Buffer;
-  readonly names: readonly Buffer[];
-}
+type Subject = CertificateRequest['subject'];
 
 interface Issuer {
   /** The issuer's own encoding of its name. Go compares issuer and subject names byte for byte. */
@@ -113,11 +116,10 @@ const attributeOids: Readonly<Record<string, string>> = {
 const oids = {
   subjectKeyIdentifier: '2.5.29.14',
   keyUsage: '2.5.29.15',
-  subjectAltName: '2.5.29.17',
+  subjectAltName: SUBJECT_ALT_NAME,
   basicConstraints: '2.5.29.19',
   authorityKeyIdentifier: '2.5.29.35',
   extendedKeyUsage: '2.5.29.37',
-  extensionRequest: '1.2.840.113549.1.9.14',
 } as const;
 
 /** The hash and the algorithm's identifier, by key type. Ed25519 has no separate hash. */
@@ -129,8 +131,7 @@ const signatureAlgorithms: Readonly<Record<KeyType, readonly [string | null, str
   ed25519: [null, '1.3.101.112'],
 };
 
-const contextTags = { keyIdentifier: 0x80, version: 0xa0, attributes: 0xa0, extensions: 0xa3 } as const;
-const nameTags: Readonly<Record<string, number>> = { email: 0x81, dns: 0x82, url: 0x86, ip: 0x87 };
+const contextTags = { keyIdentifier: 0x80, version: 0xa0, extensions: 0xa3 } as const;
 const VERSION_3 = 2;
 const TRUE = [0xff];
 
@@ -169,17 +170,8 @@ function addressBytes(ip: string): Buffer {
   return Buffer.from(hex(head) + hex(tail).padStart(32 - hex(head).length, '0'), 'hex');
 }
 
-function encodeAlternativeName({ type, value }: AlternativeName): Buffer {
-  const tag = nameTags[type];
-  if (tag === undefined) throw new Error(`unsupported type of subject alternative name: ${type}`);
-  return der(tag, type === 'ip' ? addressBytes(value) : value);
-}
-
-/** Also accepts the types of name that Kubernetes does not use, for which it loads the library. */
-async function encodeAnyNames(names: readonly AlternativeName[] = []): Promise<Buffer[]> {
-  if (names.every(({ type }) => type in nameTags)) return names.map(encodeAlternativeName);
-  return names.map((await import('./certificate-request.ts')).encodeGeneralName);
-}
+const encodeAlternativeName = ({ type, value }: AlternativeName): Buffer =>
+  der(nameTags[type], type === 'ip' ? addressBytes(value) : value);
 
 function encodeTime(ms: number): Buffer {
   const text = new Date(ms).toISOString().replaceAll(/[-:T]|\.\d+/gu, '');
@@ -254,12 +246,8 @@ function issuerOf({ cert, key }: KeyPairPem): Issuer {
   return { name, key: createPrivateKey(key), keyId: keyId && contentOf(keyId).content };
 }
 
-function certify(
-  template: CertificateTemplate,
-  names: readonly Buffer[],
-  issuer?: Issuer,
-  key = generateKey(),
-): KeyPairPem {
+function certify(template: CertificateTemplate, issuer?: Issuer, key = generateKey()): KeyPairPem {
+  const names = template.names?.map(encodeAlternativeName) ?? [];
   const subject = { name: encodeName(template.subject), publicKey: publicKeyOf(key), names };
   return {
     cert: signCertificate(issuer ?? { name: subject.name, key }, subject, template),
@@ -272,7 +260,7 @@ export const newPrivateKey = (): string => encodePrivateKey(generateKey());
 
 /** Creates a P-256 key and a certificate for it, synchronously. Without a CA, the certificate is self-signed. */
 export function newCertificate(template: CertificateTemplate, ca?: KeyPairPem): KeyPairPem {
-  return certify(template, template.names?.map(encodeAlternativeName) ?? [], ca && issuerOf(ca));
+  return certify(template, ca && issuerOf(ca));
 }
 
 /** Classifies each host as an IP address or a DNS name. */
@@ -282,8 +270,8 @@ export function alternativeNames(hosts: readonly string[]): AlternativeName[] {
 
 /** Creates a self-signed certificate for `privateKey` (PEM), by default for a new P-256 key. */
 export async function selfSign(template: CertificateTemplate, privateKey = newPrivateKey()): Promise<KeyPairPem> {
-  const { cert } = certify(template, await encodeAnyNames(template.names), undefined, createPrivateKey(privateKey));
-  return { cert, key: privateKey };
+  const { cert } = certify(template, undefined, createPrivateKey(privateKey));
+  return await Promise.resolve({ cert, key: privateKey });
 }
 
 /** Creates a P-256 key and a PKCS #10 request for it, both in PEM. */
@@ -292,25 +280,16 @@ export async function newCertificateRequest(
   names: readonly AlternativeName[] = [],
 ): Promise<{ readonly request: string; readonly key: string }> {
   const key = generateKey();
-  const extensions = der('sequence', extension('subjectAltName', der('sequence', ...(await encodeAnyNames(names)))));
-  const attribute = names.length === 0 ? [] : der('sequence', oid(oids.extensionRequest), der('set', extensions));
+  const extensions = der('sequence', extension('subjectAltName', der('sequence', ...names.map(encodeAlternativeName))));
+  const attribute = names.length === 0 ? [] : der('sequence', oid(EXTENSION_REQUEST), der('set', extensions));
   const content = der(
     'sequence',
     der('integer', [0]),
     encodeName(subject),
     publicKeyOf(key),
-    der(contextTags.attributes, attribute),
+    der(ATTRIBUTES_TAG, attribute),
   );
-  return { request: signedPem('CERTIFICATE REQUEST', content, key), key: encodePrivateKey(key) };
-}
-
-/**
- * Parses the `spec.request` field of a CertificateSigningRequest, which is base64-encoded PEM.
- * @throws Error if the field is not a certificate request.
- */
-export async function parseCertificateRequest(field: string): Promise<CertificateRequest> {
-  const loaded = await import('./certificate-request.ts');
-  return new loaded.CertificateRequest(Buffer.from(field, 'base64').toString('latin1'));
+  return await Promise.resolve({ request: signedPem('CERTIFICATE REQUEST', content, key), key: encodePrivateKey(key) });
 }
 
 /** Issues certificates with a CA's key. */
@@ -335,16 +314,11 @@ export class CertificateSigner {
 
   /** Creates a P-256 key and a certificate for it. */
   async issue(template: CertificateTemplate): Promise<KeyPairPem> {
-    return certify(template, await encodeAnyNames(template.names), this.#issuer);
+    return await Promise.resolve(certify(template, this.#issuer));
   }
 
   /** Issues a certificate with the request's subject, alternative names and key. The caller has verified and approved the request. */
-  async sign(request: CertificateRequest, profile: CertificateProfile): Promise<string> {
-    const subject = {
-      name: Buffer.from(request.subject.toArrayBuffer()),
-      publicKey: Buffer.from(request.publicKey.rawData),
-      names: request.names.map((each) => Buffer.from(each.rawData)),
-    };
+  async sign({ subject }: CertificateRequest, profile: CertificateProfile): Promise<string> {
     return await Promise.resolve(signCertificate(this.#issuer, subject, profile));
   }
 

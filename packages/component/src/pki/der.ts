@@ -1,6 +1,6 @@
 /** The part of ASN.1's Distinguished Encoding Rules (X.690) that certificates need. A value is a tag, a length and the content. */
 
-const tags = {
+export const tags = {
   boolean: 0x01,
   integer: 0x02,
   bitString: 0x03,
@@ -8,7 +8,9 @@ const tags = {
   null: 0x05,
   oid: 0x06,
   utf8String: 0x0c,
+  numericString: 0x12,
   printableString: 0x13,
+  t61String: 0x14,
   ia5String: 0x16,
   utcTime: 0x17,
   generalizedTime: 0x18,

@@ -2,15 +2,6 @@
 import { constants, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 import { contentOf, der, membersOf, oid } from './der.ts';
 
-const pemBlock = /-----BEGIN ([^-]+)-----([^-]+)-----END \1-----/u;
-
-/** The DER encoding of the request in the first PEM block. @throws Error if that block is of another type */
-export function requestBytesOf(pem: string): Buffer<ArrayBuffer> {
-  const [, type, content = ''] = pemBlock.exec(pem) ?? [];
-  if (type !== 'CERTIFICATE REQUEST') throw new Error('PEM block type must be CERTIFICATE REQUEST');
-  return Buffer.from(content, 'base64');
-}
-
 const RSA_PSS = '1.2.840.113549.1.1.10';
 
 /** The identifier, key type and hash of each algorithm. RSASSA-PSS is listed by the identifier of the hash in its parameters. */
@@ -38,24 +29,13 @@ const failures = {
 /** Go parses P-224, although its TLS cannot use it. */
 const curves: ReadonlySet<string> = new Set(['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']);
 
-/** Returns why the request is malformed or does not prove that the requester has the private key; undefined if it is valid. */
-export function requestProblem(pem: string): string | undefined {
-  let bytes: Buffer | undefined;
-  try {
-    bytes = requestBytesOf(pem);
-    return signatureProblem(bytes);
-  } catch (error) {
-    return bytes === undefined ? (error as Error).message : 'x509: malformed certificate request';
-  }
-}
-
 /** The public key of a request in DER. @throws Error if the request is malformed */
 export function publicKeyOfRequest(request: Buffer): KeyObject {
   const [, , key = Buffer.alloc(0)] = membersOf(membersOf(request)[0]);
   return createPublicKey({ key, type: 'spki', format: 'der' });
 }
 
-/** Like `requestProblem`, for a request in DER. @throws Error if it is malformed */
+/** Why a request in DER does not prove that the requester has the private key. @throws Error if it is malformed */
 export function signatureProblem(request: Buffer): string | undefined {
   const none = Buffer.alloc(0);
   const [content = none, algorithm, signature = none] = membersOf(request);

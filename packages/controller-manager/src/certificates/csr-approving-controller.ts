@@ -49,7 +49,7 @@ export class CsrApprovingController extends KeyedLoop {
     const { client, clock } = this.context;
     const request = this.#requests.get('', name);
     if (request === undefined || !isUndecided(request)) return;
-    const { requested } = await parseCertificateRequest(request.spec.request);
+    const { requested } = parseCertificateRequest(request.spec.request);
     const recognized = recognize(request, requested, this.#nodes.list());
     for (const recognition of recognized) {
       if (!(await this.#isAuthorized(request, recognition, signal))) continue;

@@ -1,6 +1,12 @@
 import { certificateSigningRequests, formatTime, type CertificateSigningRequest, type Stored } from '@naru/api';
 import { unlessGone, type Informer } from '@naru/client';
-import { CertificateSigner, parseCertificateRequest, realTime, type TlsMaterial } from '@naru/component';
+import {
+  CertificateSigner,
+  parseCertificateRequest,
+  realTime,
+  requestProblem,
+  type TlsMaterial,
+} from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { awaitsSignature, durationMs, signerRefusal, validity, withCondition } from './plan.ts';
@@ -29,11 +35,12 @@ export class CsrSigningController extends KeyedLoop {
     if (request === undefined || !awaitsSignature(request)) return;
     using _ = this.context.clock.virtual?.begin({ description: `signing of ${request.metadata.name}` });
     const { usages = [], signerName } = request.spec;
-    const asked = await parseCertificateRequest(request.spec.request);
+    const asked = parseCertificateRequest(request.spec.request);
     const signer = await this.#signerOf(signerName);
-    const refusal = (await asked.isSigned())
-      ? signerRefusal(signerName, asked.requested, usages)
-      : 'unable to verify certificate request signature';
+    const refusal =
+      requestProblem(request.spec.request) === undefined
+        ? signerRefusal(signerName, asked.requested, usages)
+        : 'unable to verify certificate request signature';
     const { client, clock } = this.context;
     let changed: CertificateSigningRequest;
     if (refusal === undefined) {

@@ -64,7 +64,7 @@ export const csrStrategy: Strategy = {
   validate(object) {
     const { request = '', signerName = '', usages = [], expirationSeconds } = specOf<CsrSpec>(object);
     const errors: FieldError[] = [];
-    const problem = requestProblem(Buffer.from(request, 'base64').toString('latin1'));
+    const problem = requestProblem(request);
     if (problem !== undefined) errors.push(fieldInvalid('spec.request', request === '' ? null : request, problem));
     if (usages.length === 0) errors.push(fieldRequired('spec.usages'));
     const seen = new Set<string>();
