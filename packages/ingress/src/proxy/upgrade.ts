@@ -1,7 +1,7 @@
 /** HTTP/1.1 upgrades, such as WebSocket (RFC 9110, 7.8). */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { listMembers, trimSpace, type Clock } from '@naru/component';
+import { listMembers, relaySockets, trimSpace, type Clock } from '@naru/component';
 import { LINGER_TIMEOUT_MS } from './limits.ts';
 import { bodyBytesOf } from './request-target.ts';
 import { StallTimer } from './stall-timer.ts';
@@ -39,9 +39,8 @@ export function tunnel(
   let timeoutMs = idleTimeoutMs;
   const progress = (): void => timer.restart(timeoutMs);
   progress();
+  relaySockets(a, b);
   for (const [from, to] of [sockets, [b, a]] as const) {
-    from.allowHalfOpen = true;
-    from.on('error', () => to.destroy());
     // A peer that has gone looks like one that has half-closed, so the other direction gets a shorter timeout.
     from.once('end', () => {
       timeoutMs = Math.min(idleTimeoutMs || Infinity, LINGER_TIMEOUT_MS);
@@ -49,10 +48,7 @@ export function tunnel(
     });
     from.once('close', () => {
       if (to.destroyed) timer.stop();
-      else if (from.readableEnded) to.destroySoon();
-      else to.destroy();
     });
-    from.pipe(to);
     from.on('data', progress);
   }
 }

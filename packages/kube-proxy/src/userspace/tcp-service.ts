@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, connect, type Server, type Socket } from 'node:net';
-import { startTimeout, type Clock, type Logger } from '@naru/component';
+import { relaySockets, startTimeout, type Clock, type Logger } from '@naru/component';
 import { admits, type ListenerPlan } from '../plan/listener-plan.ts';
 import { Balancer } from './balancer.ts';
 import type { ServiceSocket, SocketAddress, SocketOptions } from './service-socket.ts';
@@ -137,25 +137,7 @@ export class TcpService implements ServiceSocket {
       cancelTimeout();
       upstream.off('error', onFailure);
       client.off('close', onClientClose);
-      join(client, upstream);
+      relaySockets(client, upstream, { reset: true });
     });
   }
-}
-
-/** Pipes two sockets together. Each direction half-closes independently, and an error on one side closes the other. */
-function join(client: Socket, upstream: Socket): void {
-  const link = (from: Socket, to: Socket): void => {
-    from.pipe(to);
-    from.once('error', () => {
-      // After a FIN, flush the data already received before closing the other side.
-      if (from.readableEnded) to.destroySoon();
-      else to.resetAndDestroy();
-    });
-    from.once('close', () => {
-      if (!from.readableEnded && !to.destroyed) to.resetAndDestroy();
-    });
-  };
-  link(client, upstream);
-  link(upstream, client);
-  if (client.destroyed) upstream.destroy();
 }

@@ -1,5 +1,5 @@
 import { connect, isIP, type Server, type Socket } from 'node:net';
-import { formatHostPort } from '@naru/component';
+import { formatHostPort, relaySockets } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { ClusterError } from '@naru/testing-core';
@@ -85,23 +85,16 @@ export class OutsideRelay implements Disposable {
   }
 
   #relay(inner: Socket, { target }: OutsideService): void {
-    const warn = ({ code }: NodeJS.ErrnoException): void =>
-      void this.warnings.add(
-        `the operator could not connect to the outside service ${formatHostPort(target)}: ${code}`,
-      );
-    const outer = connect(target).on('error', warn);
-    this.#link(inner, outer);
-    this.#link(outer, inner);
+    const fail = ({ code }: NodeJS.ErrnoException): void => {
+      this.warnings.add(`the operator could not connect to the outside service ${formatHostPort(target)}: ${code}`);
+      if (!inner.destroyed) inner.resetAndDestroy();
+    };
+    const outer = connect(target).on('error', fail);
+    inner.allowHalfOpen = true;
+    inner.on('error', () => undefined);
+    for (const socket of [inner, outer])
+      this.#sockets.add(socket.setNoDelay().on('close', () => this.#sockets.delete(socket)));
     // While Node tries a name's several addresses, it can lose the end of the stream.
-    outer.once('connect', () => inner.pipe(outer.off('error', warn)).pipe(inner));
-  }
-
-  /** Passes errors on. Each direction ends on its own, since a client may still read after it has finished writing. */
-  #link(from: Socket, to: Socket): void {
-    this.#sockets.add(from);
-    from.allowHalfOpen = true;
-    from.on('close', () => this.#sockets.delete(from));
-    from.on('error', () => (to.connecting || to.writableEnded ? to.destroy() : to.resetAndDestroy()));
-    from.setNoDelay();
+    outer.once('connect', () => relaySockets(inner, outer.off('error', fail), { reset: true }));
   }
 }

@@ -1,9 +1,8 @@
 import { once } from 'node:events';
-import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { pipeline } from 'node:stream';
+import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Pod } from '@naru/api';
-import { formatHostPort, type HostPort } from '@naru/component';
+import { formatHostPort, relaySockets, type HostPort } from '@naru/component';
 import { until } from '@naru/component/poll';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { ClusterError } from '@naru/testing-core';
@@ -112,12 +111,10 @@ export class PodNetwork implements Disposable {
   async #forward(port: number): Promise<void> {
     const namespaces = this.#namespaces;
     if (namespaces === undefined || this.#forwarders.has(port)) return;
-    const join = (outer: Socket, inner: Socket): void =>
-      void pipeline(outer, inner.setNoDelay(), outer, () => undefined);
     const server = createServer({ noDelay: true }, (outer) => {
       outer.on('error', () => undefined);
       namespaces.connect({ host: this.#host, port }).then(
-        (inner) => join(outer, inner),
+        (inner) => relaySockets(outer, inner.setNoDelay()),
         () => outer.resetAndDestroy(),
       );
     });
