@@ -1,4 +1,4 @@
-/** Polling in real time, for commands and the testing library. Components use their `Clock`. */
+/** Polling in real time, for commands, the testing library, and waits for I/O. Otherwise, components use their `Clock`. */
 import { setTimeout as delay } from 'node:timers/promises';
 
 const FIRST_DELAY_MS = 4;

@@ -1,5 +1,5 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, formatHostPort, type Cancel, type Clock, type Logger } from '@naru/component';
+import { until } from '@naru/component/poll';
 import type { Backend } from '../plan/endpoints.ts';
 import { planListeners, type ListenerPlan } from '../plan/listener-plan.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
@@ -106,9 +106,8 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     for (const listener of this.#listeners.values()) this.#close(listener);
     this.#listeners.clear();
     // An I/O deadline, so it uses real time: on a stopped virtual clock, disposal would never finish.
-    const endMs = performance.now() + DRAIN_TIMEOUT_MS;
-    while (this.#draining.values().some(({ connections }) => connections > 0) && performance.now() < endMs)
-      await delay(DRAIN_POLL_MS);
+    const isDrained = (): boolean => this.#draining.values().every(({ connections }) => connections === 0);
+    await until(isDrained, DRAIN_TIMEOUT_MS, { intervalMs: DRAIN_POLL_MS });
     for (const socket of this.#draining) socket.destroy();
     this.#draining.clear();
   }

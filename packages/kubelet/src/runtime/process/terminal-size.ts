@@ -1,6 +1,5 @@
-import { readFileSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
-import { runProgram } from '@naru/node';
+import { poll } from '@naru/component/poll';
+import { readOrEmpty, runProgram } from '@naru/node';
 import type { TerminalSize } from '../../runtime-service.ts';
 
 /**
@@ -42,15 +41,8 @@ export class TerminalResizer {
   }
 
   async #terminal(): Promise<string | undefined> {
-    for (const endMs = performance.now() + WAIT_MS; !this.#hasExited() && performance.now() < endMs;) {
-      try {
-        const path = readFileSync(this.#ttyFile, 'utf8').trim();
-        if (path.startsWith('/dev/')) return path;
-      } catch {
-        // The file has not been written yet.
-      }
-      await delay(RETRY_MS);
-    }
-    return undefined;
+    const read = (): string | undefined => /^\/dev\/.+/u.exec(readOrEmpty(this.#ttyFile))?.[0];
+    const isFinal = (path: string | undefined): boolean => path !== undefined || this.#hasExited();
+    return await poll(read, isFinal, { timeoutMs: WAIT_MS, intervalMs: RETRY_MS });
   }
 }
