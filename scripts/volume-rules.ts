@@ -52,7 +52,6 @@ const directUsers: Readonly<Record<string, readonly string[]>> = {
   ],
   "the operating system and the node's configuration": [
     'node/cni-config-file.ts',
-    'node/default-node-ip.ts',
     'node/image-gc-manager.ts',
     'node/logind.ts',
     'node/machine-stats.ts',

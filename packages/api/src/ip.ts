@@ -56,6 +56,10 @@ function ipv6Number(text: string): bigint | undefined {
   return groups.reduce((sum, group) => sum * 0x10000n + BigInt(`0x${group}`), 0n);
 }
 
+/** Whether an IP address is `::1` or in 127.0.0.0/8. */
+export const isLoopback = (address: string): boolean =>
+  address.includes(':') ? parseIp(address)?.number === 1n : address.startsWith('127.');
+
 /** Formats an address in canonical form (RFC 5952). */
 export function formatIp({ family, number }: IpAddress): string {
   if (family === 4) return [24n, 16n, 8n, 0n].map((shift) => (number >> shift) & 0xffn).join('.');

@@ -1,6 +1,5 @@
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
-import { formatIp, parseIp } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import {
   invalidArgument,
@@ -8,6 +7,7 @@ import {
   parseBindAddress,
   parseCidrFlag,
   parseHostPort,
+  parseIpFlag,
   readAsciiText,
   UsageError,
   type Environment,
@@ -84,12 +84,6 @@ export const flags = {
   },
 } as const satisfies FlagTable;
 
-function parseAddress(flag: string, text: string): string {
-  const ip = parseIp(text);
-  if (ip === undefined) throw invalidArgument(flag, text, 'must be an IP address');
-  return formatIp(ip);
-}
-
 /** Reads the nameservers of a resolv.conf file. */
 function readServers(file: string): readonly HostPort[] {
   let text: string;
@@ -134,7 +128,7 @@ function forwardOptions(
 function parseServer(flag: string, text: string): HostPort {
   const [scope = '', zone] = /(?<=:[\da-f.]{0,15})%([\w.-]+)(?=$|\]:\d+$)/iu.exec(text) ?? [];
   const { host, port } = parseHostPort(flag, text.replace(scope, ''), { defaultPort: DNS_PORT });
-  const address = parseAddress(flag, host);
+  const address = parseIpFlag(flag, host);
   if (zone === undefined) return { host: address, port };
   if (!address.includes(':')) throw invalidArgument(flag, text, 'only an IPv6 address can have a zone');
   return { host: `${address}%${interfaceName(zone)}`, port };
@@ -183,7 +177,7 @@ async function resolveHosts(
   const hosts = new Map<string, readonly string[]>();
   for (const [name, target] of texts.map((each) => parseEntry(flag, each, clusterDomain))) {
     const address = /:|^[\d.]*$/u.test(target)
-      ? parseAddress(flag, target)
+      ? parseIpFlag(flag, target)
       : await lookup(nameKey(parseDomain(flag, target)), 4).then(
           (found) => found.address,
           (error: unknown) => logger.warn({ err: messageOf(error), host: name }, 'failed to resolve a host'),
@@ -195,16 +189,16 @@ async function resolveHosts(
 
 function parseService(clusterIP: string | undefined, advertised: string | undefined): DnsOptions['service'] {
   if (clusterIP === undefined || clusterIP === '') return undefined;
-  const address = parseAddress('advertise-address', advertised ?? '');
+  const address = parseIpFlag('advertise-address', advertised ?? '');
   if (address === '0.0.0.0' || address === '::')
     throw new UsageError('--cluster-ip requires an --advertise-address or --bind-address other than 0.0.0.0 or ::');
-  return { clusterIP: parseAddress('cluster-ip', clusterIP), address };
+  return { clusterIP: parseIpFlag('cluster-ip', clusterIP), address };
 }
 
 /** Validates the flags and reads the files that they name. @throws UsageError */
 export async function toOptions(values: FlagValues<typeof flags>, environment: Environment): Promise<DnsOptions> {
   const addresses = values['bind-address'].map((each) => ({
-    host: parseAddress('bind-address', each),
+    host: parseIpFlag('bind-address', each),
     port: values.port,
   }));
   const domain = parseDomain('cluster-domain', values['cluster-domain']);

@@ -81,7 +81,7 @@ export { TokenFile } from './pki/token-file.ts';
 export { collectGarbage, collectStartupGarbage } from './process/collect-garbage.ts';
 export { systemEnvironment, type Environment } from './process/environment.ts';
 export { featureGateFlags, parseFeatureGates, warnOfIgnoredGates } from './process/feature-gates.ts';
-export { invalidArgument, parseBindAddress, parseCidrFlag } from './process/flag-values.ts';
+export { invalidArgument, parseBindAddress, parseCidrFlag, parseIpFlag } from './process/flag-values.ts';
 export {
   changedFlags,
   flagValues,

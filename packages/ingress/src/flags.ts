@@ -1,11 +1,12 @@
 import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
-import { dualStackProblem, formatIp, parseIp, splitDualStack } from '@naru/api';
+import { dualStackProblem, splitDualStack } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags, servingCertificateFlags, servingCertificateOf } from '@naru/client';
 import {
   invalidArgument,
   parseBindAddress,
   parseCidrFlag,
+  parseIpFlag,
   type Environment,
   type FlagTable,
   type FlagValues,
@@ -123,12 +124,8 @@ export const flags = {
   },
 } as const satisfies FlagTable;
 
-function parseAddress(flag: string, text: string | undefined): string | undefined {
-  if (text === undefined || text === '') return undefined;
-  const ip = parseIp(text);
-  if (ip === undefined) throw invalidArgument(flag, text, 'must be an IP address');
-  return formatIp(ip);
-}
+const parseAddress = (flag: string, text = ''): string | undefined =>
+  text === '' ? undefined : parseIpFlag(flag, text);
 
 function nativeProxyOf(values: FlagValues<typeof flags>): IngressOptions['nativeProxy'] {
   const { proxy: name, 'proxy-program': program, 'proxy-workers': workers } = values;

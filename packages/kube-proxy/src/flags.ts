@@ -1,11 +1,12 @@
 import { hostname } from 'node:os';
-import { dualStackProblem, familyOf, formatCidr, maskedCidr, parseIp, splitDualStack, type Cidr } from '@naru/api';
+import { dualStackProblem, familyOf, formatCidr, maskedCidr, splitDualStack, type Cidr } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import {
   featureGateFlags,
   invalidArgument,
   parseBindAddress,
   parseCidrFlag,
+  parseIpFlag,
   UsageError,
   type Environment,
   type FlagTable,
@@ -182,12 +183,6 @@ export const flags = {
   ...featureGateFlags,
 } as const satisfies FlagTable;
 
-function parseIP(flag: string, text: string | undefined): string | undefined {
-  if (text === undefined || text === '') return undefined;
-  if (parseIp(text) === undefined) throw invalidArgument(flag, text, 'must be an IP address');
-  return text;
-}
-
 function parseInterface(flag: string, text: string | undefined): string | undefined {
   if (text === undefined || text === '') return undefined;
   if (!/^[\w.-]{1,15}$/u.test(text)) throw invalidArgument(flag, text, 'must be the name of a network interface');
@@ -235,7 +230,7 @@ async function configured(
 /** Validates the flags and reads the files that they name. @throws UsageError */
 export async function toOptions(given: FlagValues<typeof flags>, environment: Environment): Promise<ProxyOptions> {
   const values = { ...given, ...(await configured(given, environment.logger)) };
-  const bindAddress = parseIP('bind-address', values['bind-address']);
+  const bindAddress = values['bind-address'] ? parseIpFlag('bind-address', values['bind-address']) : undefined;
   const ownAddress = bindAddress === '0.0.0.0' || bindAddress === '::' ? undefined : bindAddress;
   const nodeIPs = splitDualStack(values['node-ip']);
   const problem = dualStackProblem(nodeIPs, 'IP address');

@@ -26,6 +26,7 @@ import {
   messageOf,
   parseDuration,
   parseHostPort,
+  parseIpFlag,
   readTlsFlags,
   tlsPolicyFlags,
   tlsPolicyOf,
@@ -366,11 +367,6 @@ export const flags = {
 
 type Values = FlagValues<typeof flags>;
 
-function parseIP(flag: string, value: string): string {
-  if (parseIp(value) === undefined) throw invalidArgument(flag, value, 'must be an IP address');
-  return value;
-}
-
 function parseDualStack(flag: string, value: string | undefined, kind: 'IP address' | 'CIDR'): readonly string[] {
   const texts = splitDualStack(value);
   const problem = dualStackProblem(texts, kind);
@@ -440,7 +436,7 @@ function runtimeOptions(values: Values) {
   const runtime = endpoint === undefined ? (values['container-runtime'] as RuntimeName) : ('remote' as const);
   const clusterDNS = (values['cluster-dns'] ?? []).map((each) => {
     const { host, port } = parseHostPort('cluster-dns', each, { defaultPort: DNS_PORT });
-    return { host: parseIP('cluster-dns', host), port };
+    return { host: parseIpFlag('cluster-dns', host), port };
   });
   const elsewhere = clusterDNS.find(({ port }) => port !== DNS_PORT);
   // resolv.conf cannot specify a nameserver's port.
@@ -553,7 +549,11 @@ export async function withNodeIP(values: Values): Promise<Values> {
 }
 
 function nodeOptions(values: Values) {
-  const [nodeIP = parseIP('node-ip', ''), secondaryNodeIP] = parseDualStack('node-ip', values['node-ip'], 'IP address');
+  const [nodeIP = parseIpFlag('node-ip', ''), secondaryNodeIP] = parseDualStack(
+    'node-ip',
+    values['node-ip'],
+    'IP address',
+  );
   if (secondaryNodeIP !== undefined && [nodeIP, secondaryNodeIP].some(isUnspecified))
     throw invalidArgument('node-ip', values['node-ip'], 'a dual-stack pair cannot include 0.0.0.0 or ::');
   const podCIDR = parseDualStack('pod-cidr', values['pod-cidr'], 'CIDR').join() || undefined;
@@ -570,7 +570,7 @@ function nodeOptions(values: Values) {
       `key=value:effect, where effect is one of ${taintEffects.join(', ')}`,
     ),
     rootDir: resolve(values['root-dir']),
-    address: values.address === undefined ? nodeIP : parseIP('address', values.address),
+    address: values.address === undefined ? nodeIP : parseIpFlag('address', values.address),
     port: values.port,
     maxPods: values['max-pods'],
     podCIDR,

@@ -2,6 +2,7 @@ import {
   cidrContains,
   fieldInvalid,
   hostCidrOf,
+  isLoopback,
   newInvalid,
   nodes,
   parseCidr,
@@ -26,10 +27,6 @@ const DNS_SERVICE = 'kube-system/kube-dns';
 const controlPlaneServices: ReadonlySet<string> = new Set(['default/kubernetes', DNS_SERVICE]);
 
 type Address = readonly [path: string, text: string];
-
-function isLoopback(text: string): boolean {
-  return text.includes(':') ? parseIp(text)?.number === 1n : text.startsWith('127.');
-}
 
 /** `--allowed-loopback-cidrs`, or its default: the block around the Service range, if that is a loopback range. */
 export function loopbackCidrsOf(config: {

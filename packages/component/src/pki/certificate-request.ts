@@ -3,6 +3,7 @@
  * accepts BER, so anything but DER is refused here: a name must not be hidden from admission and from the approver.
  */
 import { isAscii, isUtf8 } from 'node:buffer';
+import { formatIp } from '@naru/api';
 import { readSubject } from './certificate-subject.ts';
 import { contentOf, der, membersOf, oid, tags } from './der.ts';
 import { pemBlocks } from './pem.ts';
@@ -76,8 +77,7 @@ function decodeName(name: Buffer): string {
   if (name[0] !== nameTags.ip) return decodeString(der('ia5String', content));
   if (content.length === 4) return content.join('.');
   if (content.length !== 16) throw new Error(`x509: cannot parse IP address of length ${content.length}`);
-  // URL shortens the address to its canonical form.
-  return new URL(`http://[${content.toString('hex').replaceAll(/.{4}(?!$)/gu, '$&:')}]`).hostname.slice(1, -1);
+  return formatIp({ family: 6, number: BigInt(`0x${content.toString('hex')}`) });
 }
 
 function alternativeNamesOf(attributes: Buffer | undefined): Buffer[] {

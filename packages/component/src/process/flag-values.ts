@@ -1,4 +1,4 @@
-import { parseCidr, type Cidr } from '@naru/api';
+import { formatIp, parseCidr, parseIp, type Cidr } from '@naru/api';
 import { UsageError } from './flags.ts';
 import { parseHostPort, type HostPort } from './host-port.ts';
 
@@ -20,4 +20,11 @@ export function parseCidrFlag(flag: string, text: string): Cidr {
   const cidr = parseCidr(text);
   if (cidr === undefined) throw invalidArgument(flag, text, 'must be a CIDR');
   return cidr;
+}
+
+/** @returns the address in canonical form @throws UsageError */
+export function parseIpFlag(flag: string, text: string): string {
+  const ip = parseIp(text);
+  if (ip === undefined) throw invalidArgument(flag, text, 'must be an IP address');
+  return formatIp(ip);
 }

@@ -1,10 +1,9 @@
 import { writeFile } from 'node:fs/promises';
-import { familyOf, ipFamilyNames, type IpFamilyName } from '@naru/api';
+import { familyOf, ipFamilyNames, isLoopback, type IpFamilyName } from '@naru/api';
 import type { Logger } from '@naru/component';
 import { hashName } from '../hash-name.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { isLoopback } from '../plan/endpoints.ts';
 import { planPort, type IptablesOptions } from '../plan/iptables-rules.ts';
 import { IptablesTables } from '../plan/iptables-tables.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';

@@ -1,10 +1,9 @@
-import { familyOf, ipFamilyNames, type Cidr, type IpFamilyName } from '@naru/api';
+import { familyOf, ipFamilyNames, isLoopback, type Cidr, type IpFamilyName } from '@naru/api';
 import { hashName } from '../hash-name.ts';
 import type { Iptables } from '../iptables/iptables.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import { interfaceAddresses } from '../node-addresses.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { isLoopback } from '../plan/endpoints.ts';
 import { Ipsets } from '../plan/ipsets.ts';
 import { planFilters, type IptablesOptions, type PortRules } from '../plan/iptables-rules.ts';
 import { IptablesTables } from '../plan/iptables-tables.ts';

@@ -1,9 +1,8 @@
-import { familyOf, ipFamilyNames, type IpFamilyName } from '@naru/api';
+import { familyOf, ipFamilyNames, isLoopback, type IpFamilyName } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { hashName } from '../hash-name.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { isLoopback } from '../plan/endpoints.ts';
 import { planRules, type RuleOptions } from '../plan/nftables-rules.ts';
 import { NftablesTable } from '../plan/nftables-table.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';

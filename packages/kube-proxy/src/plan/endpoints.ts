@@ -3,8 +3,6 @@ import { formatHostPort } from '@naru/component';
 import { expected, invalid, type CheckedPort, type Report } from './checked-service.ts';
 import { checkedPort, checkedUnicastAddress, type Address, type Port } from './checked-values.ts';
 
-export const isLoopback = (address: Address): boolean => address.startsWith('127.') || address === '::1';
-
 /** The address and port of an endpoint that can receive a Service's traffic. */
 export interface Backend {
   /** `address:port`. */

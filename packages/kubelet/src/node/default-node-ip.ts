@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
-import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { familyOf, findOfFamily, type IpFamilyName } from '@naru/api';
+import { readOrEmpty } from '@naru/node';
 
 export interface HostNetwork {
   /** The addresses that the node's name resolves to. */
@@ -47,7 +47,6 @@ export function chooseNodeIP(
 }
 
 export async function defaultNodeIP(nodeName: string, preferred: IpFamilyName): Promise<string | undefined> {
-  const read = async (path: string): Promise<string> => await readFile(path, 'latin1').catch(() => '');
   const resolved = await lookup(nodeName, { all: true }).catch(() => []);
   const interfaces = Object.entries(networkInterfaces()).map(
     ([name, all = []]) => [name, all.map(({ address }) => address)] as const,
@@ -55,7 +54,7 @@ export async function defaultNodeIP(nodeName: string, preferred: IpFamilyName): 
   const host = {
     resolved: resolved.map(({ address }) => address),
     interfaces: Object.fromEntries(interfaces),
-    routes: { IPv4: await read('/proc/net/route'), IPv6: await read('/proc/net/ipv6_route') },
+    routes: { IPv4: readOrEmpty('/proc/net/route'), IPv6: readOrEmpty('/proc/net/ipv6_route') },
   };
   return chooseNodeIP(host, preferred);
 }

@@ -1,4 +1,4 @@
-import { familyOf } from '@naru/api';
+import { familyOf, isLoopback } from '@naru/api';
 import { readAsciiText } from '@naru/component';
 import { parseResolvConf } from '../plan/pod-network.ts';
 import type { DNSConfig } from '../runtime-service.ts';
@@ -15,8 +15,6 @@ function readIfPresent(path: string): string {
     return '';
   }
 }
-
-const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
 
 /**
  * The node's DNS settings that a pod's are based on. A pod with its own network namespace cannot reach the loopback nameservers of

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { isIPv6, type Server, type Socket } from 'node:net';
 import { delimiter, join } from 'node:path';
 import type { HostPort } from '@naru/component';
-import { runProgram, type ProgramError } from '@naru/node';
+import { findProgram, runProgram, withSystemPath, type ProgramError } from '@naru/node';
 import { buildRootTree, type RootTreeOptions } from './root-tree.ts';
 
 /** It ends when its channel closes, which also happens when the test is killed. */
@@ -26,16 +26,14 @@ const LOOPBACK_SCRIPT = '"$1" link set lo up && shift && exec "$@"';
 const ENTER_SCRIPT =
   '"$1" -n -c -a -T "$2" 2>/dev/null; "$1" -n -c -a -T "$3" || exit; hostname "$4" 2>/dev/null; shift 4; exec "$@"';
 
-function findProgram(name: string): string | undefined {
-  const directories = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/bin', '/bin', '/usr/sbin', '/sbin'];
-  return directories
-    .filter((each) => each.startsWith('/'))
-    .map((each) => join(each, name))
-    .find((each) => existsSync(each));
+/** Only absolute directories, because the programs run in another working directory. */
+function systemPath(): string {
+  const directories = [...(withSystemPath(process.env)['PATH'] ?? '').split(delimiter), '/usr/bin', '/bin'];
+  return directories.filter((each) => each.startsWith('/')).join(delimiter);
 }
 
 function programOf(name: string): string {
-  const path = findProgram(name);
+  const path = findProgram(name, systemPath());
   if (path === undefined) throw new Error(`the program ${name} is not installed`);
   return path;
 }
@@ -70,7 +68,7 @@ export class Namespaces implements AsyncDisposable {
   #lastId = 0;
 
   private constructor({ directory, hostNetwork, hasUser }: NamespacesOptions & { readonly hasUser: boolean }) {
-    const ip = hostNetwork ? undefined : findProgram('ip');
+    const ip = hostNetwork ? undefined : findProgram('ip', systemPath());
     this.hasNetwork = ip !== undefined;
     this.#directory = directory;
     this.#hasUser = hasUser;

@@ -1,12 +1,11 @@
 import { connect, isIP, type Server, type Socket } from 'node:net';
+import { isLoopback } from '@naru/api';
 import { formatHostPort, relaySockets } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { ClusterError } from '@naru/testing-core';
 import type { OutsideService } from '../../outside-service.ts';
 import type { Namespaces } from './namespaces.ts';
-
-const isLoopback = (ip: string): boolean => ip.startsWith('127.') || ip === '::1';
 
 /** Gives each name a loopback address of its own, so that names can share a port. */
 function addressesOfNames(services: readonly OutsideService[]): ReadonlyMap<string, string> {
