@@ -22,9 +22,9 @@ export interface TlsMaterial {
 
 /** @throws Error if the bundle has no certificate, or an invalid one. */
 export function certificatesOf(pem: string): X509Certificate[] {
-  const certificates = pemBlocks(pem).flatMap(({ type, bytes }) =>
-    type === 'CERTIFICATE' ? new X509Certificate(bytes) : [],
-  );
+  // OpenSSL, which gets the same text, skips byte order marks.
+  const blocks = pemBlocks(pem.replaceAll('\uFEFF', ''));
+  const certificates = blocks.flatMap(({ type, bytes }) => (type === 'CERTIFICATE' ? new X509Certificate(bytes) : []));
   if (certificates.length === 0) throw new Error('no certificate found');
   return certificates;
 }
