@@ -1,6 +1,5 @@
 /** The RBAC objects that every cluster starts with: upstream's plugin/pkg/auth/authorizer/rbac/bootstrappolicy as data. */
 import { LOAD_BALANCER_LEASE, signerNames, wellKnownAnnotations, type KubeObject, type Model } from '@naru/api';
-import { MEMORY_BUDGET_PATH } from '@naru/component';
 import type { PolicyRule } from './rbac-rules.ts';
 
 const group = 'rbac.authorization.k8s.io';
@@ -528,7 +527,7 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule(read, 'core', 'nodes'),
     rule('patch', 'core', 'pods/status'),
     // Not upstream's.
-    urls('get', MEMORY_BUDGET_PATH),
+    urls('get', '/memory-budget'),
   ],
   podcertificaterequestcleaner: [rule('delete get list watch', 'certificates.k8s.io', 'podcertificaterequests')],
   'pv-protection-controller': [rule('get list update watch', 'core', 'persistentvolumes'), eventsRule],
