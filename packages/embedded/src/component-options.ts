@@ -129,17 +129,15 @@ export function hollowNodesOptions(
 ): HollowNodesOptions {
   const [nodeIP = LOOPBACK, secondaryNodeIP] = splitDualStack(hollowNodeIps(ipFamily));
   const { cert, key, ca } = credentials.issue({ hosts: [nodeIP] });
+  const defaults = hollowNodeOptions('');
   return {
-    ...hollowNodeOptions(''),
-    nodeIP,
-    secondaryNodeIP,
-    address: nodeIP,
+    ...defaults,
+    node: { ...defaults.node, maxPods: hollowMaxPods(nodes) },
+    network: { nodeIP, secondaryNodeIP },
+    server: { ...defaults.server, address: nodeIP, authenticateByWebhook: true, authorizeByWebhook: true },
     api,
-    maxPods: hollowMaxPods(nodes),
     tls: { cert, key },
     clientCA: { ca },
-    authenticateByWebhook: true,
-    authorizeByWebhook: true,
   };
 }
 

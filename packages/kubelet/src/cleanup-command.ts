@@ -2,13 +2,13 @@ import { RestClient } from '@naru/client';
 import type { Environment } from '@naru/component';
 import { followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
 import { cleanUp } from './clean-up.ts';
-import type { NodeOptions } from './server.ts';
+import { runtimeSettingsOf, type KubeletSettings } from './kubelet-options.ts';
 
-export interface CleanupCommandOptions extends NodeOptions {
+export interface CleanupCommandOptions extends KubeletSettings {
   readonly api: KubeconfigAccess | undefined;
   /** Maximum time for pods to terminate. Undefined: each pod's grace period. */
   readonly graceMs: number | undefined;
-  readonly removesPods?: boolean;
+  readonly removesPods: boolean;
 }
 
 /**
@@ -26,15 +26,17 @@ export async function cleanupCommand(
   const { graceMs } = options;
   const api =
     options.api &&
-    (await followCredentials(options.api, options.certDir, environment).catch((error: unknown) =>
+    (await followCredentials(options.api, options.server.certDir, environment).catch((error: unknown) =>
       logger.warn({ err: error }, 'failed to read the kubeconfig, stopping pods without the API server'),
     ));
   const send = async (message: object): Promise<unknown> =>
     await new Promise((sent) => (ipc.send === undefined ? sent(undefined) : ipc.send(message, sent)));
   let sending: Promise<unknown> = Promise.resolve();
   const errors = await cleanUp({
-    ...options,
+    ...runtimeSettingsOf(options),
     ...services,
+    runtime: options.runtime.name,
+    removesPods: options.removesPods,
     runtimeVersion: '',
     client: api === undefined ? undefined : new RestClient({ ...api, userAgent: 'kubelet', clock: services.clock }),
     onShorten(shorten) {

@@ -38,6 +38,7 @@ import {
 } from '@naru/component';
 import { cgroupFlags, cgroupOptions, checkHost } from './cgroup-flags.ts';
 import type { CleanupCommandOptions } from './cleanup-command.ts';
+import type { KubeletSettings } from './kubelet-options.ts';
 import { logFlags, logRotationOf } from './log-flags.ts';
 import { defaultNodeIP } from './node/default-node-ip.ts';
 import type { EvictionPolicy } from './node/eviction-manager.ts';
@@ -405,8 +406,7 @@ export function hollowNodesOf(values: Values): readonly GroupedNode[] | undefine
     return group;
   });
   if (groups.length === 0) return undefined;
-  if (runtimeOptions(values).runtime !== 'hollow')
-    throw new UsageError('--hollow-nodes needs --container-runtime=hollow');
+  if (runtimeOptions(values).name !== 'hollow') throw new UsageError('--hollow-nodes needs --container-runtime=hollow');
   if (values.port !== 0) throw new UsageError('--hollow-nodes needs --port=0, because each node has its own port');
   if (countNodes(groups) > HOLLOW_NODES_MAX) throw new UsageError(`--hollow-nodes: at most ${HOLLOW_NODES_MAX} nodes`);
   const conflict = changedFlags(flags, values).find((name) => singleNodeFlags.has(name));
@@ -446,7 +446,7 @@ function runtimeOptions(values: Values) {
   const { reserved, cgroups } = cgroupOptions(values);
   if (values['seccomp-default'] && runtime !== 'remote') throw new UsageError('--seccomp-default needs a CRI runtime');
   return {
-    runtime,
+    name: runtime,
     reserved,
     dnsServer: clusterDNS[0] === undefined ? undefined : formatHostPort(clusterDNS[0]),
     containerRuntimeEndpoint: endpoint ?? DEFAULT_ENDPOINT,
@@ -488,7 +488,6 @@ function imageOptions(values: Values) {
     hostImages: values['host-images'],
     imageAdvice: values['image-advice'] || undefined,
     podInfraContainerImage: values['pod-infra-container-image'],
-    networkPolicyStateFile: values['network-policy-state-file'] || undefined,
   };
 }
 
@@ -548,7 +547,7 @@ export async function withNodeIP(values: Values): Promise<Values> {
   return { ...values, 'node-ip': nodeIP, address };
 }
 
-function nodeOptions(values: Values) {
+function settingsOf(values: Values): KubeletSettings {
   const [nodeIP = parseIpFlag('node-ip', ''), secondaryNodeIP] = parseDualStack(
     'node-ip',
     values['node-ip'],
@@ -557,50 +556,62 @@ function nodeOptions(values: Values) {
   if (secondaryNodeIP !== undefined && [nodeIP, secondaryNodeIP].some(isUnspecified))
     throw invalidArgument('node-ip', values['node-ip'], 'a dual-stack pair cannot include 0.0.0.0 or ::');
   const podCIDR = parseDualStack('pod-cidr', values['pod-cidr'], 'CIDR').join() || undefined;
-  const runtime = runtimeOptions(values);
+  const { reserved, ...runtime } = runtimeOptions(values);
+  const isHollow = runtime.name === 'hollow';
+  const rootDir = resolve(values['root-dir']);
   return {
     nodeName: nodeNameOf(values),
-    nodeIP,
-    ...(secondaryNodeIP === undefined ? {} : { secondaryNodeIP }),
-    labels: Object.fromEntries(parseEach('node-labels', values['node-labels'], parseLabel, 'key=value')),
-    taints: parseEach(
-      'register-with-taints',
-      values['register-with-taints'],
-      parseTaint,
-      `key=value:effect, where effect is one of ${taintEffects.join(', ')}`,
-    ),
-    rootDir: resolve(values['root-dir']),
-    address: values.address === undefined ? nodeIP : parseIpFlag('address', values.address),
-    port: values.port,
-    maxPods: values['max-pods'],
-    podCIDR,
-    cniConfigFile: values['cni-config-file'] ? resolve(values['cni-config-file']) : undefined,
-    podLogsDir: values['pod-logs-dir'] ? resolve(values['pod-logs-dir']) : undefined,
-    logRotation: logRotationOf(values),
-    localVolumeDir: values['local-volume-dir'] ? resolve(values['local-volume-dir']) : undefined,
-    ...runtime,
-    ...imageOptions(values),
-    ...sharedRuntimeOptions(values),
-    ...sharedHostOptions(values),
-    eviction: evictionPolicy(values),
-    shutdown: shutdownPolicy(values),
-    systemLogFolder: values['enable-system-log-handler'] && runtime.runtime !== 'hollow' ? '/var/log' : undefined,
-    allowedUnsafeSysctls: (values['allowed-unsafe-sysctls'] ?? []).map(parseSysctlPattern),
+    rootDir,
     staticPodPath: values['pod-manifest-path'] === undefined ? undefined : resolve(values['pod-manifest-path']),
-    capacity: {
-      ...(runtime.runtime === 'hollow' ? hollowCapacity : {}),
-      ...Object.fromEntries(parseEach('node-capacity', values['node-capacity'], parseCapacity, 'resource=quantity')),
+    node: {
+      labels: Object.fromEntries(parseEach('node-labels', values['node-labels'], parseLabel, 'key=value')),
+      taints: parseEach(
+        'register-with-taints',
+        values['register-with-taints'],
+        parseTaint,
+        `key=value:effect, where effect is one of ${taintEffects.join(', ')}`,
+      ),
+      maxPods: values['max-pods'],
+      capacity: {
+        ...(isHollow ? hollowCapacity : {}),
+        ...Object.fromEntries(parseEach('node-capacity', values['node-capacity'], parseCapacity, 'resource=quantity')),
+      },
+      reserved,
+      statusUpdateMs: values['node-status-update-frequency'],
+      eviction: evictionPolicy(values),
+      shutdown: shutdownPolicy(values),
     },
-    statusUpdateMs: values['node-status-update-frequency'],
-    certDir: values['cert-dir'] ?? join(resolve(values['root-dir']), 'pki'),
-    path: DEFAULT_PATH,
+    network: {
+      nodeIP,
+      secondaryNodeIP,
+      podCIDR,
+      cniConfigFile: values['cni-config-file'] ? resolve(values['cni-config-file']) : undefined,
+      networkPolicyStateFile: values['network-policy-state-file'] || undefined,
+    },
+    runtime: {
+      ...runtime,
+      ...imageOptions(values),
+      ...sharedRuntimeOptions(values),
+      ...sharedHostOptions(values),
+      podLogsDir: values['pod-logs-dir'] ? resolve(values['pod-logs-dir']) : undefined,
+      logRotation: logRotationOf(values),
+      localVolumeDir: values['local-volume-dir'] ? resolve(values['local-volume-dir']) : undefined,
+      allowedUnsafeSysctls: (values['allowed-unsafe-sysctls'] ?? []).map(parseSysctlPattern),
+      path: DEFAULT_PATH,
+    },
+    server: {
+      address: values.address === undefined ? nodeIP : parseIpFlag('address', values.address),
+      port: values.port,
+      certDir: values['cert-dir'] ?? join(rootDir, 'pki'),
+      systemLogFolder: values['enable-system-log-handler'] && !isHollow ? '/var/log' : undefined,
+    },
   };
 }
 
 /** Validates the flags and reads the certificates that they name. @throws UsageError that names the flag */
 export async function toOptions(values: Values): Promise<StartOptions> {
-  const node = nodeOptions(values);
-  checkHost(values, node.capacity);
+  const settings = settingsOf(values);
+  checkHost(values, settings.node.capacity ?? {});
   const {
     kubeconfig,
     'client-ca-file': clientCAFile = '',
@@ -608,7 +619,18 @@ export async function toOptions(values: Values): Promise<StartOptions> {
   } = values;
   if (kubeconfig === undefined) throw new UsageError('required flag: --kubeconfig');
   return {
-    ...node,
+    ...settings,
+    server: {
+      ...settings.server,
+      authenticateByWebhook: values['authentication-token-webhook'],
+      tlsPolicy: tlsPolicyOf(values),
+      tokenTtlMs: values['authentication-token-webhook-cache-ttl'],
+      allowedTtlMs: values['authorization-webhook-cache-authorized-ttl'],
+      deniedTtlMs: values['authorization-webhook-cache-unauthorized-ttl'],
+      enablesDebugging: values['enable-debugging-handlers'],
+      allowsAnonymous: values['anonymous-auth'],
+      authorizeByWebhook: values['authorization-mode'] === 'Webhook',
+    },
     api: {
       kubeconfig,
       apiServersFile: values['api-servers-file'],
@@ -619,14 +641,6 @@ export async function toOptions(values: Values): Promise<StartOptions> {
     rotateServerCertificates,
     tls: rotateServerCertificates ? undefined : await readServingCertificate(values),
     clientCA: clientCAFile === '' ? undefined : await readTlsFlags(values, { ca: 'client-ca-file' }),
-    authenticateByWebhook: values['authentication-token-webhook'],
-    tlsPolicy: tlsPolicyOf(values),
-    tokenTtlMs: values['authentication-token-webhook-cache-ttl'],
-    allowedTtlMs: values['authorization-webhook-cache-authorized-ttl'],
-    deniedTtlMs: values['authorization-webhook-cache-unauthorized-ttl'],
-    enablesDebugging: values['enable-debugging-handlers'],
-    allowsAnonymous: values['anonymous-auth'],
-    authorizeByWebhook: values['authorization-mode'] === 'Webhook',
   };
 }
 
@@ -634,7 +648,7 @@ export async function toOptions(values: Values): Promise<StartOptions> {
 export function toCleanupOptions(values: Values): CleanupCommandOptions {
   const { kubeconfig, 'rotate-certificates': rotateCertificates } = values;
   return {
-    ...nodeOptions(values),
+    ...settingsOf(values),
     api:
       kubeconfig === undefined
         ? undefined

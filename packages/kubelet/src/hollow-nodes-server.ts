@@ -32,7 +32,7 @@ export async function startHollowNodes(
   const registry = new Registry();
   collectProcessMetrics(registry);
   const api = {
-    ...('kubeconfig' in access ? await followCredentials(access, options.certDir, background) : access),
+    ...('kubeconfig' in access ? await followCredentials(access, options.server.certDir, background) : access),
     metrics: new RestClientMetrics(registry),
   };
   const shared = stack.use(await HollowNodes.start({ ...options, api, tls, clientCA }, environment));

@@ -20,9 +20,9 @@ import {
 import { DynamicTls, type Environment, type TlsMaterial } from '@naru/component';
 import { concurrencyLimit } from './concurrency-limit.ts';
 import { heartbeatTimeoutMs } from './node/node-agent.ts';
-import type { SharedParts } from './kubelet-options.ts';
+import type { KubeletSettings, SharedParts } from './kubelet-options.ts';
 import { Kubelet } from './kubelet.ts';
-import type { NodeOptions, RunningKubelet } from './server.ts';
+import type { RunningKubelet } from './server.ts';
 import { serverOptions } from './server/server-options.ts';
 import { SharedKubeletServer } from './server/shared-kubelet-server.ts';
 
@@ -37,7 +37,7 @@ const PORTS_MAX = 2 * HOLLOW_NODES_MAX;
 /** An adopted Node is not shaped by the options of the others. Without a pod capacity, it gets upstream's default. */
 const adoptedDefaults = { labels: {}, capacity: {}, maxPods: 110 };
 
-export interface HollowNodesOptions extends NodeOptions {
+export interface HollowNodesOptions extends KubeletSettings {
   /** An identity that can list Nodes, pods, ConfigMaps and Secrets, register Nodes, and impersonate them. */
   readonly api: RestClientOptions;
   /** The serving certificate of all nodes. Default: a self-signed one. */
@@ -47,7 +47,9 @@ export interface HollowNodesOptions extends NodeOptions {
 }
 
 /** The settings that differ between the nodes. */
-export type HollowNode = GroupedNode & Partial<Pick<NodeOptions, 'podCIDR' | 'initialPodCIDR' | 'isAdopted' | 'seed'>>;
+export type HollowNode = GroupedNode &
+  Pick<KubeletSettings['network'], 'podCIDR' | 'initialPodCIDR'> &
+  Pick<KubeletSettings['node'], 'isAdopted' | 'seed'>;
 
 /**
  * Runs the kubelets of many hollow nodes. They share the connections, one watch per resource, and the server of the kubelet API.
@@ -72,7 +74,7 @@ export class HollowNodes implements AsyncDisposable {
     const heartbeatClient = stack.use(
       new RestClient({
         ...api,
-        timeoutMs: heartbeatTimeoutMs(options),
+        timeoutMs: heartbeatTimeoutMs(options.node),
         connections: LEASE_RENEWALS_MAX + STATUS_UPDATES_MAX,
       }),
     );
@@ -149,18 +151,26 @@ export class HollowNodes implements AsyncDisposable {
     return kubelet;
   }
 
-  async #start({ name, ...node }: HollowNode, port: number, environment: Environment): Promise<Kubelet> {
-    const options = node.isAdopted === true ? { ...this.#options, ...adoptedDefaults } : this.#options;
-    const { clock, random, logger } = environment;
+  async #start(
+    { name, podCIDR, initialPodCIDR, ...node }: HollowNode,
+    port: number,
+    { clock, random, logger }: Environment,
+  ): Promise<Kubelet> {
+    const { network, server } = this.#options;
+    const common = { ...this.#options.node, ...(node.isAdopted === true && adoptedDefaults) };
     const user = { name: `system:node:${name}`, group: 'system:nodes' };
     const kubelet = new Kubelet({
-      ...options,
-      ...node,
+      ...this.#options,
       nodeName: name,
-      port,
-      labels: { ...options.labels, ...node.labels },
-      taints: [...options.taints, ...node.taints],
-      capacity: { ...options.capacity, ...node.capacity },
+      node: {
+        ...common,
+        ...node,
+        labels: { ...common.labels, ...node.labels },
+        taints: [...common.taints, ...node.taints],
+        capacity: { ...common.capacity, ...node.capacity },
+      },
+      network: { ...network, podCIDR: podCIDR ?? network.podCIDR, initialPodCIDR },
+      server: { ...server, port },
       client: this.client.impersonating(user),
       heartbeatClient: this.#heartbeatClient.impersonating(user),
       shared: this.#shared,

@@ -13,6 +13,7 @@ import type { LinuxPodsOptions } from './pod/linux-pods.ts';
 import type { SharedRuntimeOptions } from './runtime/cri/shared-runtime.ts';
 import type { SharedHostOptions } from './volume/node-paths.ts';
 import type { OpenRuntimeOptions, RuntimeName } from './runtime/open-runtime.ts';
+import type { HostImageOptions } from './runtime/process/process-pod-setup.ts';
 import type { KubeletServerOptions } from './server/kubelet-server.ts';
 import type { NodeApi, NodeListener } from './server/node-api.ts';
 
@@ -31,14 +32,10 @@ interface ServerOptions {
   /** The IP address that the kubelet API listens on. */
   readonly address: string;
   readonly port: number;
-  /** Where a self-signed certificate is kept. Default: `pki` in `rootDir`. */
-  readonly certDir?: string;
-  /** The serving certificate; default: a self-signed one. */
-  readonly tls?: DynamicTls | undefined;
+  /** The directory of the self-signed and issued certificates. */
+  readonly certDir: string;
   /** Default: TLS 1.2 or later, with Go's default cipher suites. */
   readonly tlsPolicy?: KubeletServerOptions['tlsPolicy'];
-  /** Its `ca` verifies the client certificates of callers of the kubelet API. */
-  readonly clientCA?: DynamicTls | undefined;
   /** Whether to authenticate bearer tokens with TokenReview. Default: false. */
   readonly authenticateByWebhook?: boolean;
   /** Whether to accept requests without credentials. Default: only without `clientCA` and `authenticateByWebhook`. */
@@ -66,20 +63,18 @@ interface NetworkOptions {
   readonly initialPodCIDR?: string | undefined;
   /** A CNI configuration list to keep in line with the pod CIDR. */
   readonly cniConfigFile?: string | undefined;
-  /** ADDRESS:PORT of the cluster DNS, for the process runtime, whose pods use the host's resolv.conf. */
-  readonly dnsServer?: string | undefined;
-  /** For the process runtime: lets pods reach the API where its ClusterIP cannot be served. */
-  readonly directApiAccess?: DirectApiAccess | undefined;
   /** The file in which kube-proxy lists the pods that its NetworkPolicy rules cover. Default: containers do not wait for them. */
   readonly networkPolicyStateFile?: string | undefined;
 }
 
-/** The container runtime, and its images and logs. */
-interface RuntimeOptions extends SharedRuntimeOptions {
-  readonly runtime: RuntimeName;
+/** The container runtime, and its images, logs and host paths. */
+interface RuntimeOptions extends SharedRuntimeOptions, SharedHostOptions, HostImageOptions {
+  readonly name: RuntimeName;
   readonly containerRuntimeEndpoint: string;
   /** DNS, cgroup and seccomp settings for CRI runtimes. */
   readonly linux: LinuxPodsOptions;
+  /** ADDRESS:PORT of the cluster DNS, for the process runtime, whose pods use the host's resolv.conf. */
+  readonly dnsServer?: string | undefined;
   /** The default PATH of containers. */
   readonly path: string;
   /** Names, or patterns that end in `*`, of the sysctls that pods may set besides the safe ones. */
@@ -90,19 +85,16 @@ interface RuntimeOptions extends SharedRuntimeOptions {
   readonly imageGC?: ImageGCPolicy;
   /** The sandbox (pause) image, which is never garbage collected. */
   readonly podInfraContainerImage?: string;
-  /** `--host-images`. */
-  readonly hostImages?: readonly string[] | undefined;
-  /** `--image-advice`. */
-  readonly imageAdvice?: string | undefined;
   /** The directory of the pods' logs. Default: `pod-logs` in `rootDir`. */
   readonly podLogsDir?: string | undefined;
   /** Default: upstream's. */
   readonly logRotation?: OpenRuntimeOptions['logRotation'];
+  /** `--local-volume-dir`. */
+  readonly localVolumeDir?: string | undefined;
 }
 
 /** The Node object, and the node's resources. */
 interface NodeOptions {
-  readonly nodeName: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly taints: readonly Taint[];
   readonly maxPods: number;
@@ -121,15 +113,13 @@ interface NodeOptions {
   readonly shutdown?: ShutdownPolicy | undefined;
 }
 
-/** The groups are merged instead of nested, because programs written against 0.1 and 0.2 pass their fields flat. */
-export interface KubeletOptions extends ServerOptions, NetworkOptions, RuntimeOptions, NodeOptions, SharedHostOptions {
-  readonly client: Client;
-  /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
-  readonly heartbeatClient: Client;
-  /** Replaces the kubelet's own watches and server. */
-  readonly shared?: SharedParts;
-  /** The registry behind /metrics. Default: a new one. */
-  readonly registry?: Registry;
+/** What describes a kubelet, without its credentials and its environment. */
+export interface KubeletSettings {
+  readonly nodeName: string;
+  readonly node: NodeOptions;
+  readonly network: NetworkOptions;
+  readonly runtime: RuntimeOptions;
+  readonly server: ServerOptions;
   /**
    * The kubelet's state on disk:
    *
@@ -144,13 +134,33 @@ export interface KubeletOptions extends ServerOptions, NetworkOptions, RuntimeOp
    *     runtime/, network/         the state of the process runtime, and its allocated pod IPs
    */
   readonly rootDir: string;
-  /** `--local-volume-dir`. */
-  readonly localVolumeDir?: string | undefined;
   /** A static pod manifest, or a directory of them. */
   readonly staticPodPath?: string | undefined;
+}
+
+export interface KubeletOptions extends KubeletSettings {
+  readonly client: Client;
+  /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
+  readonly heartbeatClient: Client;
+  /** The serving certificate. Default: a self-signed one. */
+  readonly tls?: DynamicTls | undefined;
+  /** Its `ca` verifies the client certificates of callers of the kubelet API. */
+  readonly clientCA?: DynamicTls | undefined;
+  /** For the process runtime: lets pods reach the API where its ClusterIP cannot be served. */
+  readonly directApiAccess?: DirectApiAccess | undefined;
+  /** Replaces the kubelet's own watches and server. */
+  readonly shared?: SharedParts;
+  /** The registry behind /metrics. Default: a new one. */
+  readonly registry?: Registry;
   readonly logger: Logger;
   /** Default: the system's clock. */
   readonly clock?: Clock;
   /** For jitter. Default: `Math.random`. */
   readonly random?: () => number;
+}
+
+/** The settings with which a runtime is opened. */
+export function runtimeSettingsOf({ nodeName, rootDir, network, runtime }: KubeletSettings) {
+  const { name: _, ...settings } = runtime;
+  return { ...settings, nodeName, rootDir, nodeIP: network.nodeIP, secondaryNodeIP: network.secondaryNodeIP };
 }

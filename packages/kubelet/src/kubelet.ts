@@ -14,7 +14,7 @@ import {
 import { Registry } from 'prom-client';
 import { abortableClock, unlessAborted } from './abort.ts';
 import { KubeletMetrics } from './kubelet-metrics.ts';
-import type { KubeletOptions } from './kubelet-options.ts';
+import { runtimeSettingsOf, type KubeletOptions } from './kubelet-options.ts';
 import { logDirectories } from './log/log-path.ts';
 import { CniConfigFile } from './node/cni-config-file.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
@@ -107,8 +107,9 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       options.shared?.object(nodes, nodeName) ??
       this.#informers.informer(nodes, { fieldSelector: `metadata.name=${nodeName}` });
     this.#recorder = new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock });
-    if (options.runtime !== 'hollow') mkdirSync(join(options.rootDir, 'pods'), { recursive: true, mode: 0o750 });
-    this.#cniConfig = options.cniConfigFile === undefined ? undefined : new CniConfigFile(options.cniConfigFile);
+    if (options.runtime.name !== 'hollow') mkdirSync(join(options.rootDir, 'pods'), { recursive: true, mode: 0o750 });
+    this.#cniConfig =
+      options.network.cniConfigFile === undefined ? undefined : new CniConfigFile(options.network.cniConfigFile);
     this.#pods = this.#newPodStack();
     this.#usage = new UsageReader({
       nodeName,
@@ -118,8 +119,8 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       claimUsage: async (pod) => await this.#parts.volumes.claimUsage(pod),
       clock,
     });
-    this.#evictions = this.#newEvictionManager(options.eviction);
-    this.#shutdown = this.#newShutdownManager(options.shutdown);
+    this.#evictions = this.#newEvictionManager(options.node.eviction);
+    this.#shutdown = this.#newShutdownManager(options.node.shutdown);
     this.#measure();
   }
 
@@ -133,7 +134,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const { signal } = this.#stop;
     await this.#opened.start();
     await this.#parts.devices?.start();
-    const podCIDR = this.#options.podCIDR ?? this.#options.initialPodCIDR;
+    const podCIDR = this.#options.network.podCIDR ?? this.#options.network.initialPodCIDR;
     if (podCIDR !== undefined) this.#setPodCIDR(podCIDR);
     await this.#serve();
     this.#informers.start(signal);
@@ -164,7 +165,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
 
   /** Drops the pod workers and the simulated containers, while heartbeats continue. Only for the hollow runtime. */
   async suspend(): Promise<void> {
-    assert(this.#options.runtime === 'hollow', 'only a hollow kubelet can be suspended');
+    assert(this.#options.runtime.name === 'hollow', 'only a hollow kubelet can be suspended');
     this.#pods.stop.abort(new Error('the kubelet is suspended'));
     await this.#pods.cleanup.disposeAsync();
   }
@@ -199,14 +200,17 @@ export class Kubelet implements AsyncDisposable, Suspendable {
 
   #newPodStack(): PodStack {
     const options = this.#options;
-    const { client, nodeName, logger, networkPolicyStateFile: stateFile } = options;
+    const { client, nodeName, network, logger } = options;
+    const stateFile = network.networkPolicyStateFile;
+    const settings = runtimeSettingsOf(options);
     const stop = new AbortController();
     const clock = abortableClock(options.clock ?? systemClock, stop.signal);
     const environment = { clock, random: this.#random, logger, signal: stop.signal };
     const cleanup = new AsyncDisposableStack();
-    const opened = openRuntime(options.runtime, {
-      ...options,
+    const opened = openRuntime(options.runtime.name, {
+      ...settings,
       clock,
+      logger,
       runtimeVersion,
       metrics: this.#metrics,
       onReady: () => this.#onNetworkChanged(),
@@ -229,7 +233,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
         node: () => this.#nodeAgent?.node,
         updateNodeStatus: async () => await this.#nodeAgent?.updateStatus(),
         workers: () => this.#workers,
-        linux: options.linux,
+        linux: options.runtime.linux,
         directApiAccess: options.directApiAccess,
       }),
     );
@@ -244,8 +248,8 @@ export class Kubelet implements AsyncDisposable, Suspendable {
         policyChannel: stateFile === undefined ? undefined : policyFiles(stateFile),
         statuses,
         metrics: this.#metrics,
-        hostIPs: nodeIPsOf(options),
-        podLogsDir: logDirectories(options).pods,
+        hostIPs: nodeIPsOf(network),
+        podLogsDir: logDirectories(settings).pods,
         readNode: async () => await this.#nodeAgent?.readNode(),
         admit: (pod, node) => this.#admit(pod, node),
         admitResize: (pod) => this.#admitResize(pod),
@@ -284,7 +288,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   }
 
   async #manageImages(): Promise<void> {
-    const { imageGC: policy, podInfraContainerImage: sandboxImage = '', logger } = this.#options;
+    const { imageGC: policy, podInfraContainerImage: sandboxImage = '' } = this.#options.runtime;
     const { imageStore: store, runtime } = this.#opened;
     if (store === undefined) return;
     await this.#opened.available;
@@ -302,7 +306,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       sandboxImage,
       warn: (reason, message) => this.#nodeEvent('Warning', reason, message),
       clock: this.#clock,
-      logger,
+      logger: this.#options.logger,
       signal,
     });
     this.#imageGC = manager;
@@ -361,7 +365,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
 
   #onNode(node: Stored<Node>): void {
     this.#parts.observeNode?.(node);
-    const podCIDR = this.#options.podCIDR ?? podCIDRsOf(node).join();
+    const podCIDR = this.#options.network.podCIDR ?? podCIDRsOf(node).join();
     if (podCIDR === '' || podCIDR === this.#podCIDR) return;
     this.#setPodCIDR(podCIDR);
     this.#onNetworkChanged();
@@ -376,7 +380,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   /** Keeps pods from getting an address of the former CIDR while a deleted Node is being registered again. */
   #podCIDRPending(): string | undefined {
     if (this.#cniConfig === undefined || !this.#nodeInformer.hasSynced) return undefined;
-    const podCIDR = this.#options.podCIDR ?? this.#nodeAgent?.node?.spec?.podCIDR ?? '';
+    const podCIDR = this.#options.network.podCIDR ?? this.#nodeAgent?.node?.spec?.podCIDR ?? '';
     return podCIDR === '' ? 'the node has no podCIDR yet' : undefined;
   }
 
@@ -397,7 +401,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     if (this.#shutdown?.isShuttingDown === true)
       return { reason: 'NodeShutdown', message: 'Pod was rejected as the node is shutting down.' };
     const refused =
-      refuseSysctls(pod, this.#options.allowedUnsafeSysctls ?? []) ??
+      refuseSysctls(pod, this.#options.runtime.allowedUnsafeSysctls ?? []) ??
       refuseOperatingSystem(pod) ??
       this.#parts.pods.setup.refusal?.(pod);
     if (refused !== undefined) return refused;
@@ -423,18 +427,19 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   }
 
   #makeNodeAgent(port: number): NodeAgent {
-    const { nodeName, labels, taints, maxPods, capacity = {}, logger, statusUpdateMs } = this.#options;
+    const { nodeName, node, network, logger } = this.#options;
+    const { labels, taints, maxPods, capacity = {}, statusUpdateMs } = node;
     const { runtime } = this.#opened;
-    const stateFile = this.#options.networkPolicyStateFile;
+    const stateFile = network.networkPolicyStateFile;
     return new NodeAgent({
       client: this.#options.heartbeatClient,
       registrationClient: this.#options.shared?.registrationClient ?? this.#options.heartbeatClient,
       limits: this.#options.shared?.heartbeatLimits,
-      initialPodCIDR: this.#options.initialPodCIDR,
-      seed: this.#options.seed,
+      initialPodCIDR: network.initialPodCIDR,
+      seed: node.seed,
       hollow:
-        this.#options.runtime === 'hollow'
-          ? { isAdopted: this.#options.isAdopted === true, podCIDR: () => this.#podCIDR }
+        this.#options.runtime.name === 'hollow'
+          ? { isAdopted: node.isAdopted === true, podCIDR: () => this.#podCIDR }
           : undefined,
       informer: this.#nodeInformer,
       recorder: this.#recorder,
@@ -443,12 +448,12 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       logger,
       signal: this.#stop.signal,
       name: nodeName,
-      nodeIPs: nodeIPsOf(this.#options),
+      nodeIPs: nodeIPsOf(network),
       labels,
       taints,
       maxPods,
       capacity,
-      reservation: { reserved: this.#options.reserved, thresholds: this.#options.eviction?.thresholds },
+      reservation: { reserved: node.reserved, thresholds: node.eviction?.thresholds },
       machine: this.#parts.machine,
       kubeletVersion,
       containerRuntimeVersion: () => `${runtime.version.runtimeName}://${runtime.version.runtimeVersion}`,
@@ -467,11 +472,11 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   }
 
   async #serve(): Promise<void> {
-    const { shared, port } = this.#options;
+    const { shared } = this.#options;
     let built: NodeApi | undefined;
     const api = (): NodeApi => (built ??= this.#nodeApi());
     if (shared !== undefined) {
-      const listener = await shared.listen(port, api);
+      const listener = await shared.listen(this.#options.server.port, api);
       [this.#server, this.#port] = [listener, listener.port];
       return;
     }
@@ -481,10 +486,11 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   }
 
   #nodeApi(): NodeApi {
+    const { client, nodeName, server } = this.#options;
     return {
       authorizer:
-        this.#options.authorizeByWebhook === true
-          ? new KubeletAuthorizer({ ...this.#options, clock: this.#clock })
+        server.authorizeByWebhook === true
+          ? new KubeletAuthorizer({ ...server, client, nodeName, clock: this.#clock })
           : undefined,
       registry: this.registry,
       pods: () => [...this.#workers.workers].map((worker) => worker.pod),

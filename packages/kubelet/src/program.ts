@@ -8,16 +8,18 @@ import {
 import { cleanupCommand } from './cleanup-command.ts';
 import { flags, hollowNodesOf, toCleanupOptions, toOptions, withNodeIP } from './flags.ts';
 import { startHollowNodes } from './hollow-nodes-server.ts';
+import type { KubeletSettings } from './kubelet-options.ts';
 import { inspectRuntime } from './runtime/cri/inspect-runtime.ts';
 import { start } from './server.ts';
 
 const { PATH: path } = process.env;
-const inherited = path === undefined ? {} : { path };
+const withOwnPath = <T extends KubeletSettings>(settings: T): T =>
+  path === undefined ? settings : { ...settings, runtime: { ...settings.runtime, path } };
 
 async function run(values: FlagValues<typeof flags>, environment: Environment): Promise<Component> {
   warnOfIgnoredGates(values['feature-gates'], environment.logger);
   if (values['inspect-runtime']) {
-    const { containerRuntimeEndpoint, runtimeOwner } = toCleanupOptions(values);
+    const { containerRuntimeEndpoint, runtimeOwner } = toCleanupOptions(values).runtime;
     const report = await inspectRuntime(containerRuntimeEndpoint, runtimeOwner);
     await new Promise((done) => process.stdout.write(`${JSON.stringify(report)}\n`, done));
     return process.exit(0);
@@ -27,12 +29,12 @@ async function run(values: FlagValues<typeof flags>, environment: Environment): 
     const group = hollowNodesOf(values);
     if (group !== undefined) return await startHollowNodes(options, group, environment);
     // Containers read the kubelet's files as any user. The root directory and the keys have restrictive modes of their own.
-    if (options.runtime === 'remote') process.umask(0o022);
-    return await start({ ...options, ...inherited }, environment);
+    if (options.runtime.name === 'remote') process.umask(0o022);
+    return await start(withOwnPath(options), environment);
   }
   // Exit with the parent process, since only the parent keeps a new kubelet from starting during the cleanup.
   process.on('disconnect', () => process.exit(1));
-  return process.exit(await cleanupCommand({ ...toCleanupOptions(values), ...inherited }, environment, process));
+  return process.exit(await cleanupCommand(withOwnPath(toCleanupOptions(values)), environment, process));
 }
 
 export const program: MainOptions<typeof flags> = {

@@ -16,21 +16,12 @@ import { CertificateManager } from './certificate/certificate-manager.ts';
 import { CertificateMetrics } from './certificate/certificate-metrics.ts';
 import { CertificateStore } from './certificate/certificate-store.ts';
 import { clientCertificateStore, followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
-import type { KubeletOptions } from './kubelet-options.ts';
+import type { KubeletSettings } from './kubelet-options.ts';
 import { Kubelet } from './kubelet.ts';
 import { heartbeatTimeoutMs } from './node/node-agent.ts';
 import { nodeIPsOf } from './plan/pod-network.ts';
 
-/** The options that describe the node, without credentials. */
-export interface NodeOptions extends Omit<
-  KubeletOptions,
-  keyof Environment | 'client' | 'heartbeatClient' | 'shared' | 'registry' | 'directApiAccess' | 'tls' | 'clientCA'
-> {
-  /** Directory of the self-signed and issued certificates. */
-  readonly certDir: string;
-}
-
-export interface StartOptions extends NodeOptions {
+export interface StartOptions extends KubeletSettings {
   /** Credentials as values, or a kubeconfig file. With `bootstrapKubeconfig`, TLS bootstrapping writes that file if necessary. */
   readonly api: RestClientOptions | (KubeconfigAccess & { readonly bootstrapKubeconfig?: string | undefined });
   /** The serving certificate. Default: a self-signed one. */
@@ -51,7 +42,8 @@ export interface RunningKubelet extends Component, Suspendable {
 /** Starts a kubelet and resolves when it serves its API. Disposal leaves the pods running. */
 export async function start(options: StartOptions, environment: Environment): Promise<RunningKubelet> {
   const { signal: _, ...services } = environment;
-  const { nodeName, certDir, health } = options;
+  const { nodeName, health } = options;
+  const { certDir } = options.server;
   await using stack = new AsyncDisposableStack();
   const stop = stack.adopt(new AbortController(), (controller) => controller.abort());
   const background = { ...services, signal: stop.signal };
@@ -79,11 +71,11 @@ export async function start(options: StartOptions, environment: Environment): Pr
     metrics: new RestClientMetrics(registry),
   };
   const client = stack.use(new RestClient(api));
-  const timeoutMs = heartbeatTimeoutMs(options);
+  const timeoutMs = heartbeatTimeoutMs(options.node);
   const heartbeatClient = stack.use(new RestClient({ ...api, connections: 2, leavesFailingServer: true, timeoutMs }));
 
   const rotate = (store: CertificateStore, purpose: 'client' | 'server', used: DynamicTls | undefined): void => {
-    const hosts = purpose === 'client' ? [] : [nodeName, ...nodeIPsOf(options)];
+    const hosts = purpose === 'client' ? [] : [nodeName, ...nodeIPsOf(options.network)];
     const onRotated = async (): Promise<unknown> => await used?.refresh();
     const metrics = new CertificateMetrics(registry, purpose, services.clock);
     const manager = new CertificateManager({
@@ -106,7 +98,7 @@ export async function start(options: StartOptions, environment: Environment): Pr
   if (serverStore !== undefined) rotate(serverStore, 'server', tls);
 
   const directApiAccess =
-    options.runtime === 'process' ? { server: api.server, lowestBindablePort: lowestBindablePort() } : undefined;
+    options.runtime.name === 'process' ? { server: api.server, lowestBindablePort: lowestBindablePort() } : undefined;
   const kubelet = new Kubelet({
     ...options,
     ...services,

@@ -10,7 +10,12 @@ const clock = new VirtualClock();
 await using server = new FakeApiServer();
 await using client = new RestClient(server.access);
 await using _ = await start(
-  { ...hollowNodeOptions('n'), podCIDR: '10.1.0.0/24', api: server.access, tls: await selfSignedCertificate('n') },
+  {
+    ...hollowNodeOptions('n'),
+    network: { nodeIP: '127.0.0.1', podCIDR: '10.1.0.0/24' },
+    api: server.access,
+    tls: await selfSignedCertificate('n'),
+  },
   testEnvironment({ clock }),
 );
 await clock.advance(1000);

@@ -10,7 +10,7 @@ function parse(fields: object, ...argv: readonly string[]): Configured {
 }
 
 const thresholdsOf = (fields: object): readonly string[] =>
-  toCleanupOptions(parse({ failSwapOn: false, ...fields }).values).eviction?.thresholds.map(
+  toCleanupOptions(parse({ failSwapOn: false, ...fields }).values).node.eviction?.thresholds.map(
     ({ signal, value }) => `${signal}<${value}`,
   ) ?? [];
 
@@ -91,7 +91,7 @@ await t.test('a flag replaces its field, even with its default value; feature ga
   t.same([values['max-pods'], values['cluster-dns']], [110, ['10.0.0.2']]);
   t.same(values['feature-gates'], ['A=true', 'B=true', 'B=false']);
   const other = parse({ containerRuntimeEndpoint: 'unix:///a' }, '--container-runtime=hollow').values;
-  t.same([toCleanupOptions(other).runtime, other['fail-swap-on']], ['hollow', false]);
+  t.same([toCleanupOptions(other).runtime.name, other['fail-swap-on']], ['hollow', false]);
 });
 
 await t.test(
@@ -111,7 +111,7 @@ await t.test(
 
 await t.test('the settings for log rotation and parallel pulls apply, with the rules of Kubernetes', async (t) => {
   const optionsOf = (fields: object, ...argv: readonly string[]) =>
-    toCleanupOptions(parse({ failSwapOn: false, ...fields }, ...argv).values);
+    toCleanupOptions(parse({ failSwapOn: false, ...fields }, ...argv).values).runtime;
   const logs = {
     containerLogMaxSize: '1Mi',
     containerLogMaxFiles: 2,

@@ -17,20 +17,16 @@ await t.test('a disposed kubelet leaves no timer', async (t) => {
   t.teardown(() => rmSync(rootDir, { recursive: true }));
   const clock = new VirtualClock();
   const { cert, key } = await selfSignedCertificate('n1');
+  const settings = hollowNodeOptions('n1');
   {
     await using kubelet = new Kubelet({
-      ...hollowNodeOptions('n1'),
+      ...settings,
       client,
       heartbeatClient: client,
       rootDir,
-      address: '127.0.0.1',
-      port: 0,
-      maxPods: 10,
-      runtime: 'process',
+      runtime: { ...settings.runtime, name: 'process', path: '/bin' },
       tls: new DynamicTls({ cert, key }),
       clientCA: new DynamicTls({ ca: cert }),
-      statusUpdateMs: 10_000,
-      path: '/bin',
       logger: silentLogger(),
       clock,
     });

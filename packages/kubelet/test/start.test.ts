@@ -48,7 +48,11 @@ await t.test('a kubelet runs in-process on a virtual clock, and leaves no timer 
 await t.test('a hollow node uses no file of its host, and leaves no timer for the pods that wait', async (t) => {
   const clock = new VirtualClock();
   const dir = t.testdir();
-  const options = { ...hollowNodeOptions('n3'), rootDir: join(dir, 'root'), podCIDR: '10.3.0.0/24' };
+  const options = {
+    ...hollowNodeOptions('n3'),
+    rootDir: join(dir, 'root'),
+    network: { nodeIP: '127.0.0.1', podCIDR: '10.3.0.0/24' },
+  };
   const main = { name: 'main', image: 'web' };
   const specs = {
     volume: {
@@ -78,7 +82,8 @@ await t.test('a start that fails reports its cause, and leaves no timer', async 
   const clock = new VirtualClock();
   await using taken = createServer().listen(0, '127.0.0.1');
   await once(taken, 'listening');
-  const options = { ...(await hollowNode(t.testdir())), port: (taken.address() as AddressInfo).port };
+  const base = await hollowNode(t.testdir());
+  const options = { ...base, server: { ...base.server, port: (taken.address() as AddressInfo).port } };
   await t.rejects(start(options, testEnvironment({ clock })), { code: 'EADDRINUSE' });
   t.equal(clock.pending, 0);
 });
