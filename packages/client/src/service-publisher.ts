@@ -146,7 +146,7 @@ export class ServicePublisher implements AsyncDisposable {
       });
   }
 
-  /** Deletes the slices that are not named after a registered address, including those of earlier releases. */
+  /** Deletes the slices that are not named after a registered address, whatever the form of their names. */
   async #deleteOrphans(signal: AbortSignal): Promise<void> {
     const { instances } = this.#options;
     const orphansOf = (slices: readonly Stored<EndpointSlice>[], addresses: readonly string[]) => {

@@ -92,7 +92,7 @@ async function runFlock(
 
 /**
  * Locks by listening on a socket named after the directory's device and inode. On Linux the name is scoped to the network
- * namespace. Older releases of kv-raft take only this lock.
+ * namespace. It is the only lock where flock is not available.
  */
 async function lockBySocket(path: string): Promise<AsyncDisposable> {
   // NTFS's file IDs are too large for a number, so two directories could get the same name.

@@ -17,7 +17,7 @@ import type {
 import fc, { type Arbitrary } from 'fast-check';
 
 export interface OddObjectOptions {
-  /** Whether to include values that the API refuses today, but that an older release may have stored. Default: true. */
+  /** Whether to include values that the API refuses, but that a stored object may have. Default: true. */
   readonly legacy?: boolean;
   /** The only well-formed address and port of endpoints. A test that connects to endpoints must set this to its own server. */
   readonly backend?: { readonly address: string; readonly port: number };

@@ -129,7 +129,7 @@ function readKey(json: JsonCursor, fields: Plan['fields']): Field | undefined {
   return undefined;
 }
 
-/** Skips a value of another type: earlier releases stored nested CRD schemas unchecked, and one of those must not fail a list. */
+/** Skips a value of another type: a stored CRD may have an unchecked nested schema, which must not fail a list. */
 function eachIn(bracket: typeof OPEN_OBJECT | typeof OPEN_LIST, write: Write): Write {
   return (json, out) => {
     if (json.enter(bracket)) while (json.hasNext()) write(json, out);

@@ -259,7 +259,7 @@ export class GenericRegistry {
   }
 
   /**
-   * Decodes and defaults a stored object of a built-in kind like a request body. An earlier release may have stored other zero
+   * Decodes and defaults a stored object of a built-in kind like a request body. It may have other zero
    * values or fewer defaults, which must not count as a change.
    */
   #normalizeStored(object: UnstructuredObject): void {

@@ -1,6 +1,6 @@
 /**
  * Removes from Services and EndpointSlices whatever DNS cannot express, before they are cached. The API accepts some such values, and
- * objects that an older release stored can hold any.
+ * a stored object can hold any.
  */
 import { clusterIPsOf, formatIp, parseIp, wellKnownLabels, type EndpointSlice, type Service } from '@naru/api';
 import { isEncodable } from '../message/resource-record.ts';

@@ -319,7 +319,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     const now = formatTime(this.context.clock.now());
     const { currentMetrics = [], ...others } = status ?? {};
     const metrics = found.metrics ?? currentMetrics;
-    // An autoscaler that an earlier release stored has no generation until it is edited.
+    // A stored autoscaler may have no generation until it is edited.
     const { generation } = autoscaler.metadata;
     const observed = generation === undefined ? {} : { observedGeneration: generation };
     const next: Status = {

@@ -1,5 +1,5 @@
 /**
- * Addresses, CIDRs, ports and protocols that are safe to put into kernel rules and socket calls. Objects that older releases stored
+ * Addresses, CIDRs, ports and protocols that are safe to put into kernel rules and socket calls. Stored objects
  * can hold any text or number in these fields. Each function returns undefined for an invalid value.
  */
 import { cidrCovers, formatCidr, formatIp, maskedCidr, parseCidr, parseIp, type Cidr, type IpAddress } from '@naru/api';

@@ -59,7 +59,7 @@ interface NetworkPolicyGateOptions {
 
 /**
  * Delays a sandbox's first container until kube-proxy has applied the NetworkPolicies for this pod at its addresses. A kube-proxy
- * that misses the recorded address, such as one of an earlier release, learns it from the pod's status.
+ * that misses the recorded address learns it from the pod's status.
  */
 export class NetworkPolicyGate {
   readonly #options: NetworkPolicyGateOptions;

@@ -31,8 +31,7 @@ export async function mountTmpfs(
 ): Promise<void> {
   if (statSync(directory).dev !== statSync(dirname(directory)).dev) return;
   if (readdirSync(directory).length > 0) {
-    // An earlier release wrote Secrets to disk. Running containers have that directory mounted, and would miss updates if it were
-    // replaced.
+    // The volume's files are on disk. Running containers have that directory mounted, and would miss updates if it were replaced.
     if (isRunning) return;
     await removeTree(directory);
     makeEmptyDir(directory);

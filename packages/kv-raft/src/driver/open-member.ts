@@ -67,7 +67,7 @@ const BATCH_BYTES_MAX_DEFAULT = 1 << 20;
 /** While a follower catches up, it and the leader each hold several copies of the bytes in flight. */
 const INFLIGHT = { messagesMax: 256, bytesMax: 4 << 20 };
 const UNCOMMITTED_BYTES_MAX = 64 << 20;
-/** Releases up to 0.3.0 leave these files behind when they are killed. */
+/** A data directory may have these files, which nothing reads. */
 const OBSOLETE_FILES = ['scratch', 'log-scratch'];
 
 /**

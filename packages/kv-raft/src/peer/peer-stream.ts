@@ -33,7 +33,7 @@ const QUEUE_BYTES_MAX = 32 << 20;
 const REUSED_BYTES = { min: 64 << 10, max: 1 << 20 };
 const BACKOFF = { baseMs: 20, maxMs: 1000, jitter: 0.2 };
 const CONNECT_TIMEOUT_MS = 2000;
-/** Older releases answer several pings with one byte, so the unanswered ones can accumulate. */
+/** Bounds the unanswered pings of a peer that answers more slowly than it is pinged. */
 const TIMED_PINGS_MAX = 16;
 
 interface PeerStreamOptions {

@@ -147,7 +147,7 @@ export class CorruptionChecker implements Disposable {
     }
   }
 
-  /** Disarms alarms through ordinary alarm commands, which older releases apply identically. */
+  /** Disarms alarms through ordinary alarm commands, so that every member applies the change. */
   async #disarm(matches: (alarm: Alarm) => boolean): Promise<void> {
     const { machine, proposer, logger } = this.#options;
     for (const { memberId, alarm } of machine.alarms.filter(matches)) {

@@ -64,7 +64,7 @@ export function customResourceStrategy({
     const errors = isStatus
       ? statusErrors(object, old, schema)
       : errorsBelow('', validateValue(object, schema, '', old));
-    // As upstream, these errors do not ratchet. A terminating object is exempt, because earlier releases stored such values.
+    // As upstream, these errors do not ratchet. A terminating object is exempt, because a stored one may have such values.
     const isTerminating = old?.metadata.deletionTimestamp !== undefined;
     pushAll(
       errors,

@@ -118,14 +118,14 @@ export class Encryption {
     const pattern = this.#rules.flatMap(patternsOf).find((each) => covers(each, resource));
     if (pattern === undefined) return undefined;
     const rules = this.#rules.filter((rule) => patternsOf(rule).some((each) => equalJson(each, pattern)));
-    return [...new Set([...rules.flatMap((rule) => rule.transformers), ...this.#releasedTransformersOf(resource)])];
+    return [...new Set([...rules.flatMap((rule) => rule.transformers), ...this.#fallbackTransformersOf(resource)])];
   }
 
   /**
-   * The providers with which releases up to 0.1.0-3 wrote a resource, whose data must stay readable. They ignored a name with a
-   * trailing dot, and applied the rules for events.k8s.io to Events.
+   * Further providers with which a stored value may be encrypted: those of the first rule that matches if names with a trailing
+   * dot are ignored, and Events count as events.k8s.io.
    */
-  #releasedTransformersOf({ group: own, resource }: GroupResource): readonly ValueTransformer[] {
+  #fallbackTransformersOf({ group: own, resource }: GroupResource): readonly ValueTransformer[] {
     const group = own === '' && resource === 'events' ? EVENTS_GROUP : own;
     const names = new Set([group === '' ? resource : `${resource}.${group}`, `*.${group}`, '*.*']);
     return this.#rules.find(({ patterns }) => patterns.some((each) => names.has(each)))?.transformers ?? [identity];

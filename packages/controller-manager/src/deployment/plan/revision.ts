@@ -59,7 +59,7 @@ export function byCreation(a: Named<ReplicaSet>, b: Named<ReplicaSet>): number {
 }
 
 /**
- * The ReplicaSet that matches the current template. Several match if an earlier release rolled out a change of zero values only.
+ * The ReplicaSet that matches the current template. Several match if their stored templates differ only in zero values.
  * The highest revision has the pods, so it wins. After that the oldest does, so that all syncs agree.
  */
 export function findNewReplicaSet(

@@ -21,8 +21,8 @@ import { encodeLogEntries, type LogStream } from '../../log/cri-log.ts';
 const PUMP_BYTES_MAX = 128 * 1024;
 const READ_BYTES = 64 * 1024;
 /**
- * Beyond this backlog, a stream's oldest segments are dropped, as rotation would drop their entries. The shim stays far below it,
- * but those of releases up to 0.5.0 have no backpressure, and outlive an upgrade.
+ * Beyond this backlog, a stream's oldest segments are dropped, as rotation would drop their entries. A shim with backpressure stays
+ * far below it, but an adopted container's shim may have none.
  */
 const BACKLOG_BYTES_MAX = 32 * 1024 * 1024;
 /** The progress record has a fixed size, so that a single write replaces it and a kill cannot tear it. */

@@ -9,7 +9,7 @@ import { resolveWithin } from './sub-path.ts';
 
 /** The prefix of link targets inside volumes. It does not change the path, and distinguishes these links from the user's. */
 const MARK = '/./.';
-/** Matches the targets of links from earlier releases, which had no marker and were never removed. */
+/** A volume may hold the kubelet's links without the marker. This matches their targets. */
 const UNMARKED_TARGET = /^\/.*\/(?:pods\/[\da-f-]{32,36}\/(?:volumes|containers)|local-volumes)\//u;
 
 export interface NestedLink {

@@ -99,7 +99,7 @@ export const resizeStrategy: SubresourceStrategy = {
 
 const namesOf = (containers: readonly Container[] = []): string => JSON.stringify(containers.map(({ name }) => name));
 
-/** A kubelet that can resize reports its running containers' resources. Earlier releases omit them for a container that has none. */
+/** A kubelet that can resize reports its running containers' resources. A status may omit them for a container that has none. */
 function isResizeSupported({ spec, status }: Pod): boolean {
   const sized = spec?.containers.filter(({ resources }) => resources?.requests !== undefined) ?? [];
   const names = new Set(sized.map(({ name }) => name));

@@ -51,7 +51,7 @@ export function initIpFamilies(
   if (!needsClusterIp(spec) || (old !== undefined && keepsPreference(spec, old))) return [];
   spec.ipFamilyPolicy ??= old?.ipFamilyPolicy ?? (isUnmanaged(spec) ? 'RequireDualStack' : 'SingleStack');
   const malformed = validateIpFamilies(spec);
-  // A Service that an earlier release stored must remain deletable, which may need an update.
+  // A stored Service with malformed families must remain deletable, which may need an update.
   if (malformed.length > 0)
     return withoutOldErrors(malformed, () => (old === undefined ? [] : validateIpFamilies(old)));
   const conflicts = [...applyPolicy(spec, old), ...inferFamilies(spec, configured)];
