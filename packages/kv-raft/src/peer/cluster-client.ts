@@ -26,8 +26,7 @@ export interface HashResponse {
   readonly hash: number;
   readonly revision: number;
   readonly compactRevision: number;
-  /** Older releases do not send it. */
-  readonly hashVersion?: number;
+  readonly hashVersion: number;
 }
 
 /**
@@ -42,9 +41,9 @@ export async function fetchHash(peerUrls: readonly string[], revision: number, t
   if (status === 400) throw EtcdError.fromWire(grpcCodes.OutOfRange, body);
   const answer = status === 200 ? (JSON.parse(body) as Partial<HashResponse>) : {};
   const { hash, revision: at, compactRevision, hashVersion } = answer;
-  if (hash === undefined || at === undefined || compactRevision === undefined)
+  if (hash === undefined || at === undefined || compactRevision === undefined || hashVersion === undefined)
     throw new Error(`peer returned no hash (HTTP ${status})`);
-  return { hash, revision: at, compactRevision, ...(hashVersion === undefined ? {} : { hashVersion }) };
+  return { hash, revision: at, compactRevision, hashVersion };
 }
 
 /** Sends a GET to a peer port and buffers the response. @throws Error on a network error, a timeout or an oversized response */

@@ -47,8 +47,7 @@ export interface MemberHash extends ComparableHash {
 }
 
 function isComparable(a: ComparableHash, b: ComparableHash): boolean {
-  const sameVersion = (a.hashVersion ?? 1) === (b.hashVersion ?? 1);
-  return sameVersion && a.revision === b.revision && a.compactRevision === b.compactRevision;
+  return a.hashVersion === b.hashVersion && a.revision === b.revision && a.compactRevision === b.compactRevision;
 }
 
 /**

@@ -32,8 +32,8 @@ export async function hashKeySpace(store: MvccStore, revision: number, now?: () 
 
 /** A hash that members compare with each other. */
 export interface ComparableHash extends KeySpaceHash {
-  /** The HASH_VERSION of the member that computed the hash. Default 1. */
-  readonly hashVersion?: number;
+  /** The HASH_VERSION of the member that computed the hash. */
+  readonly hashVersion: number;
 }
 
 /**

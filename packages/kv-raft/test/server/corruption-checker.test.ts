@@ -112,6 +112,7 @@ await t.test('the majority identifies the members that differ', (t) => {
   const hash = (id: number, value: number, compactRevision = 5): MemberHash => ({
     id: BigInt(id),
     hash: value,
+    hashVersion: 1,
     revision: 9,
     compactRevision,
   });
@@ -129,11 +130,6 @@ await t.test('the majority identifies the members that differ', (t) => {
   t.same(differingMembers([hash(1, 7), hash(2, 8), hash(3, 9)], 3), [0n]);
   t.same(differingMembers([hash(1, 7), { ...hash(2, 8), revision: 10 }], 3), [], 'another revision');
   t.same(differingMembers([hash(1, 7), { ...hash(2, 8), hashVersion: 2 }], 3), [], 'another hash version');
-  t.same(
-    differingMembers([{ ...hash(1, 7), hashVersion: 1 }, hash(2, 8), hash(3, 7)], 3),
-    [2n],
-    'a missing hash version means 1',
-  );
   t.same(
     differingMembers([hash(1, 7), hash(2, 8), { ...hash(3, 8), isLearner: true }], 2),
     [0n],
