@@ -30,6 +30,14 @@ await t.test('the test with the most new fields of custom resources is next', as
   t.equal(new Set(mostVariedFirst(tests)).size, tests.length);
 });
 
+await t.test('a custom resource in a k8s.io group counts as custom', async (t) => {
+  const tests = [
+    testOf('ferry', 'example.com/v1', 'Ferry', { a: 1 }),
+    testOf('gateway', 'gateway.networking.k8s.io/v1', 'Gateway', { a: 1, b: 1 }),
+  ];
+  t.equal(mostVariedFirst(tests)[0]?.name, 'gateway');
+});
+
 await t.test(
   'repeated faults get a share of the time only until a test has had too little for its new ones',
   async (t) => {

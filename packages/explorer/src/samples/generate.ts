@@ -1,12 +1,12 @@
 /** Shows the samples to the operator once, to learn which children they get, and which of those it replaces. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { apiVersionOf, findResource, isStatusError, type Stored } from '@naru/api';
+import { apiVersionOf, isStatusError, type Stored } from '@naru/api';
 import { listAll, unlessGone } from '@naru/client';
 import { messageOf } from '@naru/component/message-of';
 import { until } from '@naru/component/poll';
 import { section } from '../explore/summary.ts';
 import type { Test } from '../steps/model.ts';
-import { findObjects, labelOf, placeOf, type Found } from '../steps/objects.ts';
+import { findObjects, isCustomResource, labelOf, placeOf, type Found } from '../steps/objects.ts';
 import type { GenerationContext, SuiteTest } from '../steps/suite.ts';
 import { runWrite } from '../steps/writes.ts';
 import { isIncidental } from '../worker/faults/fault.ts';
@@ -39,11 +39,6 @@ async function untilQuiet(ms: number, context: GenerationContext): Promise<Found
     if (versions !== known) [changedMs, known] = [performance.now(), versions];
     if (nowMs >= changedMs + ms || changedMs >= startMs + context.timeoutMs) return objects;
   }
-}
-
-async function isCustom({ object }: Sample, { discovery }: GenerationContext): Promise<boolean> {
-  const resource = await discovery.findKind(object.apiVersion, object.kind);
-  return resource === undefined || findResource(resource) === undefined;
 }
 
 /** The namespaces that the samples name. Applying one that exists changes nothing. */
@@ -86,8 +81,7 @@ async function isReplaced(child: Found, { owner, address }: Children, context: G
 
 async function generate(samples: readonly Sample[], context: GenerationContext): Promise<Test> {
   const { patienceMs, timeoutMs } = context;
-  const custom: Sample[] = [];
-  for (const each of samples) if (await isCustom(each, context)) custom.push(each);
+  const custom = samples.filter(({ object }) => isCustomResource(object));
   // A Namespace is never the subject, since it would take the others with it.
   const subjects = custom.length > 0 ? custom : samples.filter(({ object }) => object.kind !== 'Namespace');
   const others = samples.filter((each) => !subjects.includes(each));

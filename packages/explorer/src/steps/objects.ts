@@ -1,10 +1,14 @@
 /** Finds the objects that a test addresses. */
-import { isNotFound, type Resource, type Stored } from '@naru/api';
+import { findResourceByKind, isNotFound, parseApiVersion, type Resource, type Stored } from '@naru/api';
 import { listAll } from '@naru/client';
 import type { RunOptions } from './context.ts';
 import type { TestObject } from './model.ts';
 
 export type Found = Stored & TestObject;
+
+/** Whether the kind is not built into the API server. A group's name does not tell: Gateways are custom resources. */
+export const isCustomResource = ({ apiVersion, kind }: TestObject): boolean =>
+  findResourceByKind({ ...parseApiVersion(apiVersion), kind }) === undefined;
 
 interface Place {
   readonly resource: Resource;

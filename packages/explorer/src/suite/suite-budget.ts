@@ -2,9 +2,8 @@
 import { isJsonObject } from '@naru/api';
 import type { Series } from '../explore/schedule.ts';
 import { stepsOf, type Operation, type Test } from '../steps/model.ts';
+import { isCustomResource } from '../steps/objects.ts';
 import type { Exploration } from './results.ts';
-
-const BUILT_IN_API_VERSION = /^(?:[^./]+\/)?[^/]+$|\.k8s\.io\//u;
 
 const fieldsOf = (value: unknown, path: string): string[] => {
   if (Array.isArray(value)) return value.flatMap((each) => fieldsOf(each, path));
@@ -17,7 +16,7 @@ const fieldsOf = (value: unknown, path: string): string[] => {
 function customFieldsOf(operation: Operation): string[] {
   try {
     const object = operation.type === 'write' ? operation.object({ namespace: 'any' }) : undefined;
-    return object === undefined || BUILT_IN_API_VERSION.test(object.apiVersion) ? [] : fieldsOf(object, object.kind);
+    return object !== undefined && isCustomResource(object) ? fieldsOf(object, object.kind) : [];
   } catch {
     // The object needs bindings that only a run has.
     return [];
