@@ -17,7 +17,7 @@ import {
   type ResourceSlice,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { Controller, unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { evictPod } from '../node-lifecycle/evict-pod.ts';
@@ -58,7 +58,7 @@ const poolOf = ({ spec }: ResourceSlice): string => `${spec.driver}/${spec.pool.
 
 /**
  * Deletes the pods that use a device whose NoExecute taint their claim does not tolerate, or no longer tolerates. The taint comes
- * from a ResourceSlice or a DeviceTaintRule. A key is that of a claim, or the name of a rule whose status is to be written.
+ * from a ResourceSlice or a DeviceTaintRule. A key is that of a claim.
  */
 export class DeviceTaintEvictionController extends KeyedLoop {
   readonly #pods: Informer<Pod>;
@@ -66,12 +66,21 @@ export class DeviceTaintEvictionController extends KeyedLoop {
   readonly #slices: Informer<ResourceSlice>;
   readonly #rules: Informer<DeviceTaintRule>;
   readonly #recorder: EventRecorder;
+  /** Writes the rules' statuses. A key is the name of a rule. */
+  readonly #ruleStatuses: Controller;
   /** The UIDs of the pods that each rule has evicted in this leadership term, by the rule's UID. */
   readonly #evicted = new Map<string, Set<string>>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'device-taint-eviction-controller' });
-    const { informers } = context;
+    const { informers, clock, logger, registry } = context;
+    this.#ruleStatuses = new Controller({
+      name: 'device-taint-rule-status',
+      clock,
+      logger,
+      registry,
+      reconcile: async (name, { signal }) => await this.#report(name, signal),
+    });
     this.#recorder = context.recorder('device-taint-eviction-controller');
     this.#pods = informers.informer(pods);
     this.#slices = informers.informer(resourceSlices, { indexers: { [BY_POOL]: (slice) => [poolOf(slice)] } });
@@ -90,7 +99,7 @@ export class DeviceTaintEvictionController extends KeyedLoop {
       this.#reportSoon(old);
     };
     const ruleChanged = (rule: Rule, old?: Rule): void => {
-      this.queue.add(rule.metadata.name);
+      this.#ruleStatuses.queue.add(rule.metadata.name);
       if (rule.metadata.generation !== old?.metadata.generation)
         enqueue(this.#claims.list().filter((claim) => evicts(rule, claim)));
     };
@@ -112,9 +121,18 @@ export class DeviceTaintEvictionController extends KeyedLoop {
     this.#pods.addHandlers({ added: podChanged, updated: podChanged });
   }
 
+  override start(signal: AbortSignal): void {
+    super.start(signal);
+    this.#ruleStatuses.start(signal);
+  }
+
+  override async [Symbol.asyncDispose](): Promise<void> {
+    await super[Symbol.asyncDispose]();
+    await this.#ruleStatuses[Symbol.asyncDispose]();
+  }
+
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void> {
     const { namespace, name } = splitKey(key);
-    if (namespace === '') return await this.#report(name, signal);
     const claim = this.#claims.get(namespace, name);
     if (claim === undefined) return;
     this.#reportSoon(claim);
@@ -156,7 +174,7 @@ export class DeviceTaintEvictionController extends KeyedLoop {
 
   #reportSoon(claim: ResourceClaim): void {
     for (const rule of this.#rules.list())
-      if (evicts(rule, claim)) this.queue.addAfter(rule.metadata.name, RULE_STATUS_MS, 'retry');
+      if (evicts(rule, claim)) this.#ruleStatuses.queue.addAfter(rule.metadata.name, RULE_STATUS_MS, 'retry');
   }
 
   async #report(name: string, signal: AbortSignal): Promise<void> {
