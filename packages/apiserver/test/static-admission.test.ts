@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf, parseFlags } from '@naru/component';
+import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { apiserverFlags, toOptions } from '../src/index.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
@@ -49,6 +50,22 @@ await t.test(
     });
   },
 );
+
+await t.test('a changed manifest replaces the policy without a restart', async (t) => {
+  const dir = t.testdir({ 'p.yaml': policy('first') });
+  await using store = await startVirtualStore();
+  await using api = await ApiFixture.start(store, { admissionConfig: await configOf(dir) });
+  const statusOf = async (name: string): Promise<number> =>
+    (await api.request('POST', '/api/v1/namespaces/default/configmaps?dryRun=All', { body: { metadata: { name } } }))
+      .status;
+  t.same([await statusOf('first'), await statusOf('second')], [422, 201]);
+  writeFileSync(join(dir, 'p.yaml'), policy('second'));
+  await eventually(async () => {
+    await store.clock.advance(1000);
+    return (await statusOf('first')) === 201;
+  });
+  t.equal(await statusOf('second'), 422);
+});
 
 for (const [text, why] of [
   [policy('a', 'p'), 'must have a name ending with ".static.k8s.io"'],

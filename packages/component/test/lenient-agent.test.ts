@@ -1,10 +1,11 @@
 // Connection handling. test/interop/http-responses compares the accepted responses with Go's.
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { createSecureServer } from 'node:http2';
-import { createServer, type AddressInfo, type Server } from 'node:net';
+import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { selfSignedCertificate, settle } from '@naru/testkit';
+import { eventually, selfSignedCertificate } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { request } from 'undici';
 import { lenientAgent } from '../src/http/lenient-agent.ts';
@@ -45,9 +46,13 @@ await t.test('a large body is sent whole, and received with backpressure', async
     void text(received).then((echo) => response.write(echo, () => (isSent = response.end().writableEnded)));
   });
   const dispatcher = lenientAgent({});
+  const sockets: Socket[] = [];
+  const onSocket = (message: unknown): void => void sockets.push((message as { readonly socket: Socket }).socket);
+  subscribe('net.client.socket', onSocket);
+  t.teardown(() => void unsubscribe('net.client.socket', onSocket));
   const answer = await request(`http://${await listen(server)}`, { method: 'PUT', body, dispatcher });
-  await settle();
-  t.equal(isSent, false);
+  await eventually(() => isSent || sockets.some((each) => each.isPaused()));
+  t.equal(isSent, false, 'the socket is paused while nobody reads the body');
   t.ok((await answer.body.text()) === body);
   await dispatcher.destroy();
 });

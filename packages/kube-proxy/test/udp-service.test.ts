@@ -10,7 +10,9 @@ const address = '127.0.0.1';
 
 await t.test('an idle UDP flow lasts 30 s, and 120 s once it is a stream, as in conntrack', async (t) => {
   await using backend = createSocket('udp4');
-  backend.on('message', (message, from) => backend.send(message, from.port, from.address));
+  backend.on('message', (message, from) => {
+    if (String(message) === 'ping') backend.send(message, from.port, from.address);
+  });
   await once(backend.bind(0, address), 'listening');
   const clock = new VirtualClock();
   const plan = { backends: [{ key: 'backend', address, port: backend.address().port }] } as unknown as ListenerPlan;
@@ -35,4 +37,10 @@ await t.test('an idle UDP flow lasts 30 s, and 120 s once it is a stream, as in 
   await clock.advance(3000);
   await exchange();
   t.same([await flowsAfter(119), await flowsAfter(2)], [1, 0], 'a stream');
+  for (const ms of [0, 3000]) {
+    await clock.advance(ms);
+    client.send('unanswered', port, address);
+    await once(backend, 'message');
+  }
+  t.same([await flowsAfter(29), await flowsAfter(2)], [1, 0], 'a flow without a reply is no stream');
 });

@@ -109,6 +109,12 @@ await t.test(
   },
 );
 
+await t.test('disk pressure may evict small pods too, unless --spare-small-pods is given', async (t) => {
+  const sparesSmallPods = (...argv: readonly string[]) =>
+    toCleanupOptions(parseFlags(flags, argv)).node.eviction?.sparesSmallPods;
+  t.same([sparesSmallPods(), sparesSmallPods('--spare-small-pods')], [false, true]);
+});
+
 await t.test('the settings for log rotation and parallel pulls apply, with the rules of Kubernetes', async (t) => {
   const optionsOf = (fields: object, ...argv: readonly string[]) =>
     toCleanupOptions(parse({ failSwapOn: false, ...fields }, ...argv).values).runtime;
