@@ -33,7 +33,6 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'component/time/timeout.ts',
     'component/time/work-queue.ts',
     'etcd-client/client.ts',
-    'kubelet/kubelet.ts',
     'kv-raft/store-server.ts',
   ],
   'deadlines and polling of real I/O': [
@@ -55,6 +54,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'ingress/native/native-proxy.ts',
     'ingress/native/proxy-process.ts',
     'kubelet/grpc/grpc-client.ts',
+    'kubelet/kubelet.ts',
     'kubelet/log/log-changes.ts',
     'kubelet/log/log-reader.ts',
     'kubelet/streaming/spdy-remote-command.ts',

@@ -11,7 +11,7 @@ import type { WebhookAuthorizerOptions } from './authorization/webhook-authorize
 import type { LargeObjectOptions } from './registry/resource-stack.ts';
 import type { Encryption } from './storage/encryption/encryption-config.ts';
 
-/** Gates that are off by default in Kubernetes, but guard fields that released versions of naru honor. */
+/** Gates that are off by default in Kubernetes, but guard fields that stored objects may have. */
 export const defaultEnabledGates: readonly string[] = ['ContainerStopSignals'];
 
 /** `Tls` is the form of certificates, keys and CA bundles. Other credentials are text. */

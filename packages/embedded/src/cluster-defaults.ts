@@ -1,8 +1,6 @@
 /** The settings that an embedded cluster shares with `naru up`. This module imports no component. */
 import { addressAt, parseCidrs, type IpFamilyName } from '@naru/api';
 
-export { nodeTopology } from '@naru/api';
-
 export const LOOPBACK = '127.0.0.1';
 
 export const ipFamilyModes = ['ipv4', 'ipv6', 'dual'] as const;

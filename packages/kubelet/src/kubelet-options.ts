@@ -153,10 +153,9 @@ export interface KubeletOptions extends KubeletSettings {
   /** The registry behind /metrics. Default: a new one. */
   readonly registry?: Registry;
   readonly logger: Logger;
-  /** Default: the system's clock. */
-  readonly clock?: Clock;
-  /** For jitter. Default: `Math.random`. */
-  readonly random?: () => number;
+  readonly clock: Clock;
+  /** For jitter. */
+  readonly random: () => number;
 }
 
 /** The settings with which a runtime is opened. */

@@ -45,9 +45,6 @@ import { serverOptions } from './server/server-options.ts';
 /** How long an eviction waits for finished pods to give up their disk space. */
 const DISCARD_WAIT_MS = 5000;
 
-/** The version that the kubelet reports: the Kubernetes version with naru's version appended. */
-export const kubeletVersion = gitVersion;
-const runtimeVersion = naruVersion;
 /** How long disposal waits, in real time, for pod workers that are blocked in a call to the runtime or a mount. */
 const WORKERS_TIMEOUT_MS = 5000;
 /** How often the node's images are listed, as upstream. */
@@ -73,7 +70,6 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   readonly #options: KubeletOptions;
   /** A clock whose timers are canceled at disposal. */
   readonly #clock: Clock;
-  readonly #random: () => number;
   readonly #stop = new AbortController();
   readonly #informers: SharedInformerFactory;
   readonly #nodeInformer: Informer<Node>;
@@ -95,12 +91,10 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   constructor(options: KubeletOptions) {
     this.#options = options;
     this.registry = options.registry ?? new Registry();
-    const { client, nodeName, logger } = options;
+    const { client, nodeName, logger, random } = options;
     const { signal } = this.#stop;
-    const clock = abortableClock(options.clock ?? systemClock, signal);
-    const random = options.random ?? Math.random;
+    const clock = abortableClock(options.clock, signal);
     this.#clock = clock;
-    this.#random = random;
     this.#metrics = new KubeletMetrics(this.registry, clock);
     this.#informers = new SharedInformerFactory({ client, clock, random, logger });
     this.#nodeInformer =
@@ -204,14 +198,14 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const stateFile = network.networkPolicyStateFile;
     const settings = runtimeSettingsOf(options);
     const stop = new AbortController();
-    const clock = abortableClock(options.clock ?? systemClock, stop.signal);
-    const environment = { clock, random: this.#random, logger, signal: stop.signal };
+    const clock = abortableClock(options.clock, stop.signal);
+    const environment = { clock, random: this.#options.random, logger, signal: stop.signal };
     const cleanup = new AsyncDisposableStack();
     const opened = openRuntime(options.runtime.name, {
       ...settings,
       clock,
       logger,
-      runtimeVersion,
+      runtimeVersion: naruVersion,
       metrics: this.#metrics,
       onReady: () => this.#onNetworkChanged(),
     });
@@ -444,7 +438,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       informer: this.#nodeInformer,
       recorder: this.#recorder,
       clock: this.#clock,
-      random: this.#random,
+      random: this.#options.random,
       logger,
       signal: this.#stop.signal,
       name: nodeName,
@@ -455,7 +449,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       capacity,
       reservation: { reserved: node.reserved, thresholds: node.eviction?.thresholds },
       machine: this.#parts.machine,
-      kubeletVersion,
+      kubeletVersion: gitVersion,
       containerRuntimeVersion: () => `${runtime.version.runtimeName}://${runtime.version.runtimeVersion}`,
       port,
       statusUpdateMs,

@@ -29,6 +29,7 @@ await t.test('a disposed kubelet leaves no timer', async (t) => {
       clientCA: new DynamicTls({ ca: cert }),
       logger: silentLogger(),
       clock,
+      random: () => 0.5,
     });
     await kubelet.start();
     await clock.advance(1000);

@@ -3,7 +3,6 @@ import type { UserInfo } from '../authentication/authenticator.ts';
 import type { WaitTimer } from './wait-timer.ts';
 
 /** How to treat unknown and duplicate fields (the `fieldValidation` parameter). */
-export type { FieldValidation } from '@naru/api';
 
 /** The field manager that owns the fields set by a write. */
 export interface FieldManager {
