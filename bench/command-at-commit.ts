@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { componentCommand } from '../packages/naru/src/process/component-command.ts';
+import { componentCommand } from '../packages/naru/src/host/processes/component-command.ts';
 import { checkoutOf } from '../scripts/earlier-commit.ts';
 
 const run = promisify(execFile);

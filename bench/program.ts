@@ -1,6 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { componentEnvironment } from '../packages/naru/src/process/component-command.ts';
+import { componentEnvironment } from '../packages/naru/src/host/processes/component-command.ts';
 
 const OUTPUT_CHARACTERS_KEPT = 4000;
 const STOP_DEADLINE_MS = 10_000;

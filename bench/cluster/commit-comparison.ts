@@ -1,5 +1,5 @@
 import { ProcessCluster } from '@naru/testkit';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { compareSides, none, type Side } from '../compare.ts';
 import { checkoutOf } from '../../scripts/earlier-commit.ts';
 import { median } from '../machine.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProcessCluster } from '@naru/testkit';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { cpuSecondsOf, proportionalMiBOf, wakeupsOf, writtenBytesOf } from '../process-figures.ts';
 
 /** By then what a start leaves to do is done, and its garbage collected. */

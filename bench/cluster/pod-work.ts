@@ -4,7 +4,7 @@ import { deployments, namespaces, type Deployment } from '@naru/api';
 import { loadKubeconfig, RestClient, type Client } from '@naru/client';
 import type { ProcessCluster } from '@naru/testkit';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import type { Row } from '../row.ts';
 
 const DEADLINE_SECONDS = 600;

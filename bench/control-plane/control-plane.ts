@@ -1,4 +1,4 @@
-import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
+import { componentCommand } from '../../packages/naru/src/host/processes/component-command.ts';
 import { upstreamProgram } from '../../test/interop/upstream-programs.ts';
 import { ApiSystem } from '../apiserver/api-system.ts';
 import { unlimitedClientFlags, writeKubeconfig } from '../apiserver/component-access.ts';

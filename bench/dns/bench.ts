@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { namespaces, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { eventually, FakeApiServer, freePorts, runProgram } from '@naru/testkit';
-import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
+import { componentCommand } from '../../packages/naru/src/host/processes/component-command.ts';
 import { ensureDnsBench } from '../../scripts/programs.ts';
 import type { Bench } from '../bench.ts';
 import { compareSides, none, type Side } from '../compare.ts';

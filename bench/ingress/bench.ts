@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nativeProxies, type NativeProxyName } from '@naru/node';
-import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
+import { componentCommand } from '../../packages/naru/src/host/processes/component-command.ts';
 import { ensureH2load, ensureWrk } from '../../scripts/programs.ts';
 import type { Bench } from '../bench.ts';
 import { none } from '../compare.ts';

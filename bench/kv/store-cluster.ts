@@ -1,7 +1,7 @@
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { StoreCluster, type StoreClusterOptions } from '@naru/testkit';
-import { componentEnvironment } from '../../packages/naru/src/process/component-command.ts';
+import { componentEnvironment } from '../../packages/naru/src/host/processes/component-command.ts';
 import { ensureBenchEtcd } from '../../scripts/programs.ts';
 import { commandAtCommit } from '../command-at-commit.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';

@@ -3,7 +3,7 @@ import { endpointSlices, services, type EndpointSlice } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { eventually, FakeApiServer, runProgram } from '@naru/testkit';
 import { newService, newSlice } from '../../packages/kube-proxy/test/fixtures.ts';
-import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
+import { componentCommand } from '../../packages/naru/src/host/processes/component-command.ts';
 import { residentMiBOf } from '../process-figures.ts';
 import { endProgram, startProgram } from '../program.ts';
 

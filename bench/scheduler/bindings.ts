@@ -1,6 +1,6 @@
 import { pods as podResource } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
-import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
+import { componentCommand } from '../../packages/naru/src/host/processes/component-command.ts';
 import { upstreamProgram } from '../../test/interop/upstream-programs.ts';
 import type { ApiSystem } from '../apiserver/api-system.ts';
 import { unlimitedClientFlags, writeKubeconfig } from '../apiserver/component-access.ts';

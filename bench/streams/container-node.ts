@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Pod } from '@naru/api';
 import { eventually, runProgram } from '@naru/testkit';
 import { builtInImages } from '../../packages/naru/src/host/images/built-in-images.ts';
-import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
+import { componentCommand } from '../../packages/naru/src/host/processes/component-command.ts';
 import { pauseImageName } from '../../packages/naru/src/spec/host-runtime.ts';
 import { BUSYBOX_IMAGE, writeBusyboxImage } from '../../test/containers/busybox-image.ts';
 import { upstreamProgram } from '../../test/interop/upstream-programs.ts';

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import { processStartTime } from '../../packages/naru/src/process/process-table.ts';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { processStartTime } from '../../packages/naru/src/host/processes/process-table.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { zombiesOf } from './zombies.ts';
 
 await using cluster = await ProcessCluster.start({ flags: ['--compact', '--nodes=1'] });

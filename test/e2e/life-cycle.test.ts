@@ -7,8 +7,8 @@ import { mkdir, readFile, rm } from 'node:fs/promises';
 import { shellWord } from '@naru/component';
 import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
-import { controlSocketPath } from '../../packages/naru/src/supervisor/control-socket.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
+import { controlSocketPath } from '../../packages/naru/src/supervisor/control/control-socket.ts';
 import { processesOf, runStubbornPod } from './life-cycle/leftovers.ts';
 import { testPodShutdown } from './life-cycle/pod-shutdown.ts';
 

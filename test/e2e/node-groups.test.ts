@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 
 const gpus = 'name=gpu,count=1,label=kind=gpu,taint=gpu:NoSchedule,capacity=example.com/gpu=4';
 await using cluster = await ProcessCluster.start({

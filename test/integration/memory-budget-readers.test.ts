@@ -5,7 +5,7 @@ import t from '@naru/testkit/tap';
 import { ApiFixture, startVirtualStore } from '../../packages/apiserver/test/api-fixture.ts';
 import { MemoryBudgetCheck } from '../../packages/controller-manager/src/pod-gc/memory-budget-check.ts';
 import type { ProcessSpec } from '../../packages/naru/src/spec/process-spec.ts';
-import { readMemoryUse } from '../../packages/naru/src/supervisor/memory-use.ts';
+import { readMemoryUse } from '../../packages/naru/src/health/memory-use.ts';
 
 const MIB = 2 ** 20;
 

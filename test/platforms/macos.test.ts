@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { eventually, reservePortBase, runProgram, type Result } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { processStartTime } from '../../packages/naru/src/process/process-table.ts';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { processStartTime } from '../../packages/naru/src/host/processes/process-table.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { pretendPlatform } from '../e2e/other-platform.ts';
 
 const root = join(import.meta.dirname, '..', '..');

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { eventually, type ProcessCluster } from '@naru/testkit';
-import { openNodeHost } from '../../packages/naru/src/host/open-node-host.ts';
+import { openNodeHost } from '../../packages/naru/src/nodes/open-node-host.ts';
 import { savedCluster } from '../../packages/naru/src/state/saved-options.ts';
 
 const run = promisify(execFile);

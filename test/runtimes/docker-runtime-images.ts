@@ -1,7 +1,7 @@
 /** The images that the test of `--runtime docker` needs. They are built from Debian's packages, without Docker Hub. */
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { baseRecipe } from '../../packages/naru/src/backends/docker/image.ts';
+import { baseRecipe } from '../../packages/naru/src/places/docker/image.ts';
 import { DockerCli } from '../../packages/naru/src/host/docker-cli.ts';
 import type { DockerEngine } from '../containers/docker-engine.ts';
 import { runBuild } from '../containers/image-build.ts';

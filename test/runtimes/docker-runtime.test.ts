@@ -6,9 +6,9 @@ import { appendFile, cp, mkdir, readdir, readFile, stat, writeFile } from 'node:
 import { delimiter, dirname, join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import { eventually, reservePortBase, runProgram } from '@naru/testkit';
-import { defaultNodePorts } from '../../packages/naru/src/backends/docker/container-spec.ts';
-import { baseRecipe, ensureImage } from '../../packages/naru/src/backends/docker/image.ts';
-import { ensureNetwork, overlapsCluster } from '../../packages/naru/src/backends/docker/network.ts';
+import { defaultNodePorts } from '../../packages/naru/src/places/docker/container-spec.ts';
+import { baseRecipe, ensureImage } from '../../packages/naru/src/places/docker/image.ts';
+import { ensureNetwork, overlapsCluster } from '../../packages/naru/src/places/docker/network.ts';
 import { DockerCli } from '../../packages/naru/src/host/docker-cli.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';

@@ -12,7 +12,7 @@ import { eventually, reservePortBase } from '@naru/testkit';
 import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
 import { imageArchive } from '../../packages/naru/src/host/images/oci-archive.ts';
 import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 

@@ -4,8 +4,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
-import { processStartTime } from '../../packages/naru/src/process/process-table.ts';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { processStartTime } from '../../packages/naru/src/host/processes/process-table.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 
 const wait = { deadlineMs: 90_000 };
 

@@ -1,7 +1,7 @@
 // Container nodes beside a VPN and another cluster, in a network namespace without a route out.
 import { componentMain, eventually, ProcessCluster, reservePortBase, runProgram } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
-import { openNodeHost } from '../../packages/naru/src/host/open-node-host.ts';
+import { openNodeHost } from '../../packages/naru/src/nodes/open-node-host.ts';
 import { specOf } from '../../packages/naru/src/spec/cluster-spec.ts';
 import { defaultOptions } from '../../packages/naru/src/spec/options.ts';
 import { savedCluster } from '../../packages/naru/src/state/saved-options.ts';

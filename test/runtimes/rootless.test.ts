@@ -5,7 +5,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { eventually, reservePortBase } from '@naru/testkit';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { ensureNginx, ensureRootless } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from '../containers/busybox-image.ts';
 import { writeNginxLayout } from '../containers/nginx-registry.ts';

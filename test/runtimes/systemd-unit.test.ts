@@ -8,7 +8,7 @@ import t, { containing } from '@naru/testkit/tap';
 import { removeTree } from '@naru/node';
 import { eventually, runProgram } from '@naru/testkit';
 import { unitName, unitText } from '../../packages/naru/src/host/systemd/unit-file.ts';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { ensureSystemd } from '../../scripts/programs.ts';
 import { rerunUnshared } from '../containers/private-namespaces.ts';
 import { fakeSystemctl, UNIT_DIR } from './fake-systemctl.ts';

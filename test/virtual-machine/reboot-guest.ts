@@ -7,7 +7,7 @@ import t, { containing, type Test } from '@naru/testkit/tap';
 import type { Pod } from '@naru/api';
 import { eventually, runProgram } from '@naru/testkit';
 import { unitName } from '../../packages/naru/src/host/systemd/unit-file.ts';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { BUSYBOX_IMAGE } from '../containers/busybox-image.ts';
 
 const DISK = '/disk';

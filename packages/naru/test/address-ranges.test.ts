@@ -1,7 +1,7 @@
 import { cidrsOverlap, parseCidrs } from '@naru/api';
 import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
-import { overlapsCluster } from '../src/backends/docker/network.ts';
+import { overlapsCluster } from '../src/places/docker/network.ts';
 import { listRanges, rangeProblems, rangesOf, withFreeRanges } from '../src/spec/address-ranges.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';

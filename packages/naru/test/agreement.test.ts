@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
+import type { EncryptionKeys } from '@naru/embedded/stored-data';
 import { fingerprintSettings, readEncryptionKeys } from '../src/membership/control-plane/fingerprints.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
@@ -13,7 +14,7 @@ import {
   type MachineReport,
   type Observation,
 } from '../src/spec/agreement.ts';
-import { compareEncryption, type EncryptionKeys } from '../src/spec/encryption-keys.ts';
+import { compareEncryption } from '../src/spec/encryption-keys.ts';
 import type { Machine } from '../src/spec/machines.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';

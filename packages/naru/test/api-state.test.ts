@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from '@naru/testkit/tap';
-import { describeUnreadyServers } from '../src/backends/operations/api-state.ts';
+import { describeUnreadyServers } from '../src/places/operations/api-state.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';
 import { portOffsets } from '../src/spec/ports.ts';

@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
-import { componentCommand } from '../src/process/component-command.ts';
+import { componentCommand } from '../src/host/processes/component-command.ts';
 
 await t.test('NARU_FROM_SOURCE=1 runs the components from their sources, without bundling', async (t) => {
   t.intercept(process, 'env', { value: { ...process.env, NARU_FROM_SOURCE: '1' } });

@@ -3,8 +3,8 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
-import { ControlClient } from '../src/supervisor/control-client.ts';
-import { ControlServer } from '../src/supervisor/control-server.ts';
+import { ControlClient } from '../src/supervisor/control/control-client.ts';
+import { ControlServer } from '../src/supervisor/control/control-server.ts';
 import { lockDataDir } from '../src/supervisor/data-dir-lock.ts';
 import { Supervisor } from '../src/supervisor/supervisor.ts';
 

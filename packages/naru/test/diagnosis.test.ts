@@ -6,7 +6,7 @@ import t from '@naru/testkit/tap';
 import { describeFailure } from '../src/base/errors.ts';
 import { completeCommands, pathWord } from '../src/base/shell.ts';
 import { requireAddress } from '../src/host/port-conflict.ts';
-import type { ProcessStatus } from '../src/process/managed-process.ts';
+import type { ProcessStatus } from '../src/supervisor/processes/managed-process.ts';
 import { boundLog, lastErrorIn, LOG_BYTES_MAX, readLastError } from '../src/state/log-files.ts';
 import { explain, type Finding } from '../src/supervisor/diagnosis.ts';
 

@@ -7,7 +7,7 @@ import t from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
 import { runProgram } from '@naru/testkit';
 import { commandFile, invocation, root } from '../src/base/installation.ts';
-import { runtimeNotice } from '../src/daemon/start-banner.ts';
+import { runtimeNotice } from '../src/supervisor/start-banner.ts';
 import { specOf } from '../src/spec/cluster-spec.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 

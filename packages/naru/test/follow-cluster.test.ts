@@ -4,7 +4,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
-import { waitUntilReady } from '../src/daemon/follow-cluster.ts';
+import { waitUntilReady } from '../src/supervisor/follow-cluster.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 
 await t.test('the wait for a slow cluster polls less often, and reuses its connection to the store', async (t) => {

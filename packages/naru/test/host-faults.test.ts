@@ -1,11 +1,11 @@
-import type { Node } from '@naru/api';
 import t from '@naru/testkit/tap';
-import { describeConditions } from '../src/daemon/nodes/node-state.ts';
+import type { Node } from '@naru/api';
+import { describeConditions } from '../src/health/node-state.ts';
+import { heartbeatsFromNow } from '../src/health/readiness.ts';
 import { HostKeeper } from '../src/host/host-keeper.ts';
 import { diskThresholdArgs } from '../src/spec/disk-threshold.ts';
 import { configure, type ProcessSpec } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';
-import { heartbeatsFromNow } from '../src/supervisor/readiness.ts';
 
 const GB = 1e9;
 

@@ -1,7 +1,7 @@
 // --host-node. With real machines: test/runtimes/server-guide.test.ts.
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
-import { ownCluster } from '../src/backends/operations/tokens.ts';
+import { ownCluster } from '../src/places/operations/tokens.ts';
 import type { ChosenOptions, ClusterOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';

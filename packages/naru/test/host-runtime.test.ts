@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
-import { chooseHostRuntime } from '../src/host/remote-runtime/runtime-checks.ts';
+import { chooseHostRuntime } from '../src/nodes/host/runtime-checks.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';
 import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { root } from '../src/base/installation.ts';
-import { findImageRuntime, imageAdvice } from '../src/host/image-advice.ts';
+import { findImageRuntime, imageAdvice } from '../src/nodes/image-advice.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
-import { ManagedProcess } from '../src/process/managed-process.ts';
-import { killLeftovers, processStartTime, writeProcessTable } from '../src/process/process-table.ts';
+import { ManagedProcess } from '../src/supervisor/processes/managed-process.ts';
+import { killLeftovers, processStartTime, writeProcessTable } from '../src/host/processes/process-table.ts';
 
 /** A grace period that a process which obeys SIGTERM never reaches. */
 const GRACE_MS = 60_000;

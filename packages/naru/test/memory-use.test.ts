@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
-import { describeMemoryUse, memoryUseOf } from '../src/supervisor/memory-use.ts';
+import { describeMemoryUse, memoryUseOf } from '../src/health/memory-use.ts';
 
 /** Each argument is the usage and the budget, in MiB. */
 function lineOf(memory: readonly [number, number], disk: readonly [number, number] = [0, 0]): string {

@@ -10,15 +10,15 @@ import { CertificateAuthority, DynamicTls, silentLogger } from '@naru/component'
 import { eventually, TestAuthority, VirtualClock, type CertifiedKey } from '@naru/testkit';
 import { Agent, request } from 'undici';
 import { saveBackupRecord } from '../src/backups/backup-record.ts';
-import { monitoredControlPlane } from '../src/daemon/monitoring/monitored-machine.ts';
-import { MonitoringServer } from '../src/daemon/monitoring/monitoring-server.ts';
+import { monitoredControlPlane } from '../src/supervisor/services/monitoring/monitored-machine.ts';
+import { MonitoringServer } from '../src/supervisor/services/monitoring/monitoring-server.ts';
 import {
   GRANTS_MAX,
   OUTAGE_GRACE_MS,
   REVIEW_TTL_MS,
   REVIEW_WAIT_MS,
   ScrapeAccess,
-} from '../src/daemon/monitoring/scrape-access.ts';
+} from '../src/supervisor/services/monitoring/scrape-access.ts';
 import { metricsUrlOf } from '../src/spec/process-spec.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { importMarkerOf } from '@naru/node';
 import t from '@naru/testkit/tap';
-import { serveImageSocket, socketImages } from '../src/backends/compose/image-socket.ts';
+import { serveImageSocket, socketImages } from '../src/places/compose/image-socket.ts';
 import { imagesOf, referencesToRemove } from '../src/host/containerd/image-references.ts';
 import { copyLoadedImages } from '../src/host/images/copy-loaded-images.ts';
 import type { ImageStore, NodeImage } from '../src/host/images/image-store.ts';

@@ -1,7 +1,7 @@
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster } from '@naru/naru';
 import t from '@naru/testkit/tap';
-import { refusedWorkloads } from '../src/daemon/nodes/refused-workloads.ts';
+import { refusedWorkloads } from '../src/supervisor/services/nodes/refused-workloads.ts';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 

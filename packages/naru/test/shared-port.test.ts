@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { HealthServer, silentLogger } from '@naru/component';
 import t from '@naru/testkit/tap';
-import { passesHealthCheck } from '../src/supervisor/health.ts';
+import { passesHealthCheck } from '../src/health/health-probe.ts';
 
 await t.test("a process's health check does not pass on the answer of another process on its port", async (t) => {
   let isReady = true;

@@ -24,7 +24,7 @@ import { cniTemplate } from '../src/host/containerd/containerd-config.ts';
 import { checkIdentityFiles } from '../src/membership/joining/identity-check.ts';
 import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
-import { killLeftovers, processStartTime, writeProcessTable } from '../src/process/process-table.ts';
+import { killLeftovers, processStartTime, writeProcessTable } from '../src/host/processes/process-table.ts';
 import {
   lastGoodJoinOptions,
   lastGoodOptions,

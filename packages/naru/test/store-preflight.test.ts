@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { freePort, reservePortBase, startStore } from '@naru/testkit';
-import { openStoreRecord } from '../src/backends/local/store-preflight.ts';
+import { openStoreRecord } from '../src/places/local/store-preflight.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { describeCluster, type Topology } from '../src/spec/topology.ts';
 import { saveOptions } from '../src/state/saved-options.ts';

@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
-import { storeAdvice } from '../src/backends/operations/store-state.ts';
+import { storeAdvice } from '../src/places/operations/store-state.ts';
 import type { CommandContext } from '../src/base/terminal.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';

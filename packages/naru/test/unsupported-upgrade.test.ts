@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import t from '@naru/testkit/tap';
-import { controlSocketAddress } from '../src/supervisor/control-socket.ts';
+import { controlSocketAddress } from '../src/supervisor/control/control-socket.ts';
 import { runNaru } from './run-command.ts';
 
 const options = { skip: process.platform !== 'linux' && 'a rolling upgrade requires Linux' };

@@ -9,7 +9,7 @@ import { certificatesOf, readTlsFiles } from '@naru/component';
 import { opensslAuthority, opensslKey } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
-import { HealthProbe } from '../src/supervisor/health.ts';
+import { HealthProbe } from '../src/health/health-probe.ts';
 
 const DAY_MS = 86_400_000;
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Test } from '@naru/testkit/tap';
 import type { Pod } from '@naru/api';
 import { eventually, type ProcessCluster } from '@naru/testkit';
-import { ControlClient } from '../../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../../packages/naru/src/supervisor/control/control-client.ts';
 
 const DRIVER = 'disk.example.com';
 const driverProgram = join(import.meta.dirname, '..', '..', 'runtimes', 'csi-driver.ts');

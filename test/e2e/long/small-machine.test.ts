@@ -5,7 +5,7 @@ import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import { eventually, ProcessCluster, runProgram, type Result } from '@naru/testkit';
-import { ControlClient } from '../../../packages/naru/src/supervisor/control-client.ts';
+import { ControlClient } from '../../../packages/naru/src/supervisor/control/control-client.ts';
 import { rerunUnshared } from '../../containers/private-namespaces.ts';
 import { fillDisk } from '../full-disk.ts';
 

@@ -2,7 +2,7 @@ import { configMaps } from '@naru/api';
 import { loadKubeconfig, RestClient, unlessGone } from '@naru/client';
 import { startCluster } from '@naru/naru';
 import t from '@naru/testkit/tap';
-import { publishRegistry } from '../../../packages/naru/src/daemon/addons/local-registry.ts';
+import { publishRegistry } from '../../../packages/naru/src/supervisor/services/addons/local-registry.ts';
 
 await t.test('local-registry-hosting follows the registry flags, until the user edits it', async (t) => {
   await using cluster = await startCluster({ nodes: 0 });

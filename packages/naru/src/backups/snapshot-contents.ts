@@ -1,9 +1,9 @@
 /** Checks a snapshot, and tells what a backup of it lacks. */
 import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { RefusedError } from '../base/errors.ts';
+import { boundClaims } from '../health/claims.ts';
 import { ENCRYPTION_FLAG } from '../spec/extra-config.ts';
 import { apiserverFlag, type Topology } from '../spec/topology.ts';
-import { boundClaims } from '../state/claims.ts';
 import type { NamedFile } from './backup-archive.ts';
 import { readOptionFiles } from './option-files.ts';
 

@@ -55,3 +55,10 @@ export const DEFAULT_DATA_DIR = '.naru';
 
 /** The part of a command's context that the setup of the host needs. */
 export type HostContext = Pick<CommandContext, 'env' | 'print'>;
+
+const NAMED_MAX = 5;
+
+export const shortList = (names: readonly string[]): string =>
+  names.length > NAMED_MAX
+    ? `${names.slice(0, NAMED_MAX).join(', ')} and ${names.length - NAMED_MAX} more`
+    : names.join(', ');

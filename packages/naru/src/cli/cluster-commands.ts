@@ -1,13 +1,13 @@
 /** The commands that start, stop and show a cluster. */
 import { UsageError, type FlagTable } from '@naru/component';
 import { valueOf } from '../base/command-line.ts';
-import { COMPACT } from '../process/compact-process.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { optionsOfFlags } from '../spec/option-rows.ts';
 import { optionFlags, type ChosenOptions } from '../spec/options.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { SUPERVISOR_LOG } from '../state/log-files.ts';
-import type { ControlAction } from '../supervisor/control-server.ts';
+import type { ControlAction } from '../supervisor/control/control-server.ts';
+import { COMPACT } from '../supervisor/processes/compact-process.ts';
 import { command, dataDirFlag, type Command } from './command.ts';
 import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
 import {

@@ -1,7 +1,7 @@
 /** The form of a command, and the flags that several commands have. */
 import type { FlagTable, FlagValues, UsageError } from '@naru/component';
-import type { Backend, Outcome } from '../backends/backend.ts';
 import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
+import type { Backend, Outcome } from '../places/backend.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 
 /** A parsed command line. */

@@ -137,7 +137,7 @@ export async function dispatch(
       context,
       usageError,
       // Help and completion start faster without the backends.
-      backend: async () => await (await import('../backends/open-backend.ts')).openBackend(context),
+      backend: async () => await (await import('../places/open-backend.ts')).openBackend(context),
     })) ?? 0
   );
 }

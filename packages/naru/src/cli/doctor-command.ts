@@ -1,11 +1,11 @@
 import { messageOf, type FlagTable } from '@naru/component';
 import { allowPortCommand, findProxy, lowestBindablePort, nativeProxies } from '@naru/node';
-import { missingForDocker } from '../backends/docker/requirements.ts';
 import { invocation, unsupportedSystem } from '../base/installation.ts';
 import { describeFirewalls } from '../host/network/other-firewalls.ts';
 import { chooseRanges, describeOverlaps } from '../host/network/route-overlaps.ts';
 import { missingRequirements, NOT_LINUX } from '../host/requirements.ts';
-import { missingForLimits } from '../host/rootless/rootless-options.ts';
+import { missingForDocker } from '../places/docker/requirements.ts';
+import { missingForLimits } from '../places/rootless/delegated-cgroup.ts';
 import { specOf } from '../spec/cluster-spec.ts';
 import { containerNetwork } from '../spec/container-network.ts';
 import { defaultOptions } from '../spec/options.ts';

@@ -5,7 +5,7 @@ import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { compileCache, userCache } from '../base/user-cache.ts';
 import { isLauncherDir, writeLaunchers } from '../host/envtest-launchers.ts';
-import { componentCommand, componentEnvironment } from '../process/component-command.ts';
+import { componentCommand, componentEnvironment } from '../host/processes/component-command.ts';
 import { command } from './command.ts';
 
 const envtestFlags = {

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { UsageError, type FlagTable } from '@naru/component';
-import { changeKubeconfig } from '../backends/operations/merge-kubeconfig.ts';
 import { valueOf } from '../base/command-line.ts';
+import { changeKubeconfig } from '../places/operations/merge-kubeconfig.ts';
 import { command, dataDirFlag } from './command.ts';
 
 const kubeconfigFlags = {

@@ -2,12 +2,12 @@
 import { dualStackProblem, findOfFamily, formatIp, parseIp, splitDualStack } from '@naru/api';
 import { invalidArgument, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { wellKnownServiceIps } from '@naru/embedded/cluster-defaults';
-import type { Backend, JoinRequest } from '../backends/backend.ts';
-import { createToken, deleteToken, listTokens, type JoinableCluster } from '../backends/operations/tokens.ts';
+import type { Backend, JoinRequest } from '../places/backend.ts';
+import { createToken, deleteToken, listTokens, type JoinableCluster } from '../places/operations/tokens.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { joinOptionFlags, optionsOfFlags } from '../spec/option-rows.ts';
-import { kindOf } from '../state/saved-options.ts';
 import { cniModes } from '../spec/options.ts';
+import { kindOf } from '../state/saved-options.ts';
 import { command, dataDirFlag } from './command.ts';
 import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
 import { adoptFlag, hostRuntimeFlags, parseHostRuntimeFlags, parseStartFlags } from './start-flags.ts';

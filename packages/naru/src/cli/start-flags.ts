@@ -1,8 +1,8 @@
 /** The flags of `naru up` and `naru join` that several options share, or that need more than their type to be checked. */
 import { resolve } from 'node:path';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import type { StartRequest } from '../backends/backend.ts';
-import { DEFAULT_CNI_CONF_DIR, type HostRuntimeRequest } from '../host/remote-runtime/runtime-checks.ts';
+import { DEFAULT_CNI_CONF_DIR, type HostRuntimeRequest } from '../nodes/host/runtime-checks.ts';
+import type { StartRequest } from '../places/backend.ts';
 import type { BackupOptions, EtcdOptions } from '../spec/options.ts';
 import { givenRegistryFlag, type registryFlags } from './registry-flags.ts';
 

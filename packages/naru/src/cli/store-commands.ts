@@ -2,8 +2,8 @@
 import { fchmodSync, fstatSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import type { BackupRequest } from '../backends/backend.ts';
 import type { CommandContext } from '../base/terminal.ts';
+import type { BackupRequest } from '../places/backend.ts';
 import { command, dataDirFlag } from './command.ts';
 
 export const leaderCommand = command({

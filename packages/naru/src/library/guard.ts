@@ -14,7 +14,7 @@ import { messageOf } from '@naru/component/message-of';
 import { removeTree, unmountTree } from '@naru/node';
 import type { WorkerOptions } from '@naru/testing/worker';
 import { commandFile, isSource, root } from '../base/installation.ts';
-import { killLeftovers } from '../process/process-table.ts';
+import { killLeftovers } from '../host/processes/process-table.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { configurable } from '../spec/process-spec.ts';
 import { reservePortBase } from './port-base.ts';

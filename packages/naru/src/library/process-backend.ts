@@ -14,7 +14,7 @@ import { endGuarded, spawnGuarded } from '@naru/node';
 import { ClusterError } from '@naru/testing';
 import type { Backend, ProcessControl, WorkerOptions } from '@naru/testing/worker';
 import { CertificateAuthority } from '../pki/certificate-authority.ts';
-import { ControlClient } from '../supervisor/control-client.ts';
+import { ControlClient } from '../supervisor/control/control-client.ts';
 import type { GuardMessage } from './guard.ts';
 
 const POLL_MS = 50;

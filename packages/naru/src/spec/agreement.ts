@@ -2,7 +2,8 @@
  * Whether a control-plane machine may serve, from its saved record and its peers' reports. Pure: `learn` updates the saved
  * record with one observation, and `decide` derives the verdict from both.
  */
-import { compareEncryption, type EncryptionKeys } from './encryption-keys.ts';
+import type { EncryptionKeys } from '@naru/embedded/stored-data';
+import { compareEncryption } from './encryption-keys.ts';
 import type { Machine, MachineList } from './machines.ts';
 
 export interface StoreMark {
@@ -256,3 +257,8 @@ export function withServed(
 
 /** `naru up --force` discards the state that the machine has learned from its peers, and accepts its encryption configuration. */
 export const forced = ({ store, former }: AgreementRecord): AgreementRecord => ({ store, former });
+
+export interface AgreementStatus extends Verdict {
+  /** The addresses of the machines whose supervisor does not respond. */
+  readonly silent: readonly string[];
+}

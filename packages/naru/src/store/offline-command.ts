@@ -2,7 +2,7 @@
 import { BULK_TIMEOUT_MS, runProgram, type ProgramError } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
-import { componentCommand, componentEnvironment } from '../process/component-command.ts';
+import { componentCommand, componentEnvironment } from '../host/processes/component-command.ts';
 
 /** 100,000 revisions per second, which is more than any store can write. */
 const REVISIONS_PER_MS = 100;

@@ -5,14 +5,14 @@ import { silentLogger, UsageError } from '@naru/component';
 import { BULK_TIMEOUT_MS, runProgram, type ProgramError } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
-import { componentCommand, componentEnvironment } from '../process/component-command.ts';
-import { ManagedProcess } from '../process/managed-process.ts';
-import { STOP_GRACE_MS } from '../process/process-handle.ts';
+import { componentCommand, componentEnvironment } from '../host/processes/component-command.ts';
 import { settingName } from '../spec/extra-config.ts';
 import { parseExtraConfig, type ProcessSpec } from '../spec/process-spec.ts';
 import { describeCluster, type Topology } from '../spec/topology.ts';
 import { lastErrorIn, logFileOf, prepareLogs } from '../state/log-files.ts';
 import { hasLog } from '../store/member-launch.ts';
+import { ManagedProcess } from './processes/managed-process.ts';
+import { STOP_GRACE_MS } from './processes/process-handle.ts';
 
 const USAGE_ERROR = 2;
 const NAMED_KEYS_MAX = 3;

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { DirectoryInUseError, lockDirectory } from '@naru/component';
 import { descriptorsOf, otherProcesses, readProcessFile } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
-import { ControlClient } from './control-client.ts';
+import { ControlClient } from './control/control-client.ts';
 import { endDeletedCluster, markIfRecreated } from './deleted-data-dir.ts';
 
 /** How long another command may hold the lock without answering, as a supervisor does while it sets up the host. */

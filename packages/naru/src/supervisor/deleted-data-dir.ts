@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { descriptorsOf, otherProcesses, readProcessFile, readProcessLink } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
-import { killPodProcesses } from '../process/pod-processes.ts';
-import { DELETED, findByLogs, killAndWait, resolvedPath, sharesMounts } from '../process/process-table.ts';
+import { killPodProcesses } from '../host/processes/pod-processes.ts';
+import { DELETED, findByLogs, killAndWait, resolvedPath, sharesMounts } from '../host/processes/process-table.ts';
 import { removeUnclaimed } from '../state/data-dir.ts';
 import { kindOf } from '../state/saved-options.ts';
 

@@ -1,10 +1,10 @@
 /** Explains why processes are not ready, beginning with those that wait for no other. Pure. */
 import { shellWord } from '@naru/component';
-import { COMPACT } from '../process/compact-process.ts';
-import { OOM_EXIT, type ProcessStatus } from '../process/managed-process.ts';
 import { memoryAdvice } from '../spec/memory-budget.ts';
 import { listNames } from '../store/store-advice.ts';
 import { quorumOf } from '../store/store-status.ts';
+import { COMPACT } from './processes/compact-process.ts';
+import { OOM_EXIT, type ProcessStatus } from './processes/managed-process.ts';
 
 /** The diagnosis of a process that is not ready. */
 export interface Finding {

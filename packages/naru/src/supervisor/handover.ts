@@ -3,9 +3,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { runProgram } from '@naru/node';
 import { otherProcesses, readProcessStat } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
-import { COMPACT } from '../process/compact-process.ts';
-import { adoptedHandle, STOP_GRACE_MS, terminate } from '../process/process-handle.ts';
-import { findLeftovers } from '../process/process-table.ts';
+import { findLeftovers } from '../host/processes/process-table.ts';
+import { COMPACT } from './processes/compact-process.ts';
+import { adoptedHandle, STOP_GRACE_MS, terminate } from './processes/process-handle.ts';
 
 /** The body of `POST /handover`. The new version writes it, and all earlier ones must understand it. */
 export interface Successor {

@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '@naru/component';
 import { unmountTree } from '@naru/node';
-import type { ManagedProcess } from '../process/managed-process.ts';
-import { volumeDirectories, type NodeCleanup } from '../process/node-cleanup.ts';
-import { killPodProcesses } from '../process/pod-processes.ts';
-import { STOP_GRACE_MS } from '../process/process-handle.ts';
+import { volumeDirectories, type NodeCleanup } from '../host/processes/node-cleanup.ts';
+import { killPodProcesses } from '../host/processes/pod-processes.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import type { Role } from '../spec/process-spec.ts';
 import { reserveOf } from '../state/disk-space.ts';
-import type { ProcessSet } from './process-set.ts';
+import type { ManagedProcess } from './processes/managed-process.ts';
+import { STOP_GRACE_MS } from './processes/process-handle.ts';
+import type { ProcessSet } from './processes/process-set.ts';
 
 /**
  * How long the controllers keep running after the kubelets stop. It is long enough to remove terminating pods from Service

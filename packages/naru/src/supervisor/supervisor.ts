@@ -1,13 +1,14 @@
 import { until } from '@naru/component/poll';
 import { installedVersion } from '../base/installation.ts';
-import type { ManagedProcess, ProcessStatus } from '../process/managed-process.ts';
-import { NodeCleanup } from '../process/node-cleanup.ts';
-import type { Verdict } from '../spec/agreement.ts';
+import { isListening } from '../health/health-probe.ts';
+import type { Probe } from '../health/readiness.ts';
+import { NodeCleanup } from '../host/processes/node-cleanup.ts';
+import type { AgreementStatus } from '../spec/agreement.ts';
 import { reserveOf } from '../state/disk-space.ts';
-import { isListening } from './health.ts';
-import { ProcessControl } from './process-control.ts';
-import { ProcessSet, type ProcessSetOptions } from './process-set.ts';
-import { Readiness, type Probe, type StoreGrace } from './readiness.ts';
+import type { ManagedProcess, ProcessStatus } from './processes/managed-process.ts';
+import { ProcessControl } from './processes/process-control.ts';
+import { ProcessSet, type ProcessSetOptions } from './processes/process-set.ts';
+import { Readiness, type StoreGrace } from './readiness.ts';
 import { shutDown } from './shutdown.ts';
 
 interface SupervisorOptions extends ProcessSetOptions {
@@ -17,11 +18,6 @@ interface SupervisorOptions extends ProcessSetOptions {
   readonly print?: (line: string) => void;
   /** How long the API's clients wait for an API server to listen. Default: 3 s. */
   readonly listenWaitMs?: number;
-}
-
-export interface AgreementStatus extends Verdict {
-  /** The addresses of the machines whose supervisor does not respond. */
-  readonly silent: readonly string[];
 }
 
 export interface ClusterStatus {

@@ -1,7 +1,7 @@
 /** Isolated, because it examines all children of this process. */
 import { spawn } from 'node:child_process';
 import t from '@naru/testkit/tap';
-import { processStartTime } from '../../src/process/process-table.ts';
+import { processStartTime } from '../../src/host/processes/process-table.ts';
 import { waitForCommands } from '../../src/supervisor/handover.ts';
 
 await t.test('a handover waits for a command that the supervisor runs', async (t) => {

@@ -1,8 +1,10 @@
 /** Runs the decision of `spec/agreement.ts` for one machine, and keeps its record and its report. */
 import { addAbortListener } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { EncryptionKeys } from '@naru/embedded/stored-data';
 import { MustNotServeError } from '../../base/errors.ts';
-import type { Prepare } from '../../process/managed-process.ts';
+import { HealthProbe } from '../../health/health-probe.ts';
+import type { Prepare } from '../../host/processes/component-command.ts';
 import {
   decide,
   forced,
@@ -10,17 +12,15 @@ import {
   machinesToAsk,
   withServed,
   type AgreementRecord,
+  type AgreementStatus,
   type ListMark,
   type MachineReport,
   type Verdict,
 } from '../../spec/agreement.ts';
-import type { EncryptionKeys } from '../../spec/encryption-keys.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { toArgs, type ProcessSpec } from '../../spec/process-spec.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { readAgreement, saveAgreement } from '../../state/agreement-file.ts';
-import { HealthProbe } from '../../supervisor/health.ts';
-import type { AgreementStatus } from '../../supervisor/supervisor.ts';
 import { fingerprintSettings, readEncryptionKeys } from './fingerprints.ts';
 import { observePeers, type PeerProbe } from './observe-peers.ts';
 

@@ -1,5 +1,6 @@
 /** Collects the inputs of `decide` from the other control-plane machines and the store's members. */
 import type { Member } from '@naru/etcd';
+import type { HealthProbe } from '../../health/health-probe.ts';
 import type { MachineReport, Observation, StoreMark } from '../../spec/agreement.ts';
 import type { Machine } from '../../spec/machines.ts';
 import { monitoringPortOf, REPORT_PATH } from '../../spec/ports.ts';
@@ -7,7 +8,6 @@ import type { Topology } from '../../spec/topology.ts';
 import { parseReport } from '../../state/agreement-file.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
 import type { StoreStatus } from '../../store/store-status.ts';
-import type { HealthProbe } from '../../supervisor/health.ts';
 
 export type PeerProbe = Pick<HealthProbe, 'fetch'> & { readonly store: Pick<StoreAdmin, 'state' | 'knownMembers'> };
 

@@ -1,10 +1,10 @@
 import { poll } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
+import { HealthProbe } from '../../health/health-probe.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { entryOf, type ManagedMember } from '../../store/replacement-plan.ts';
 import type { StoreAdmin } from '../../store/store-admin.ts';
-import { HealthProbe } from '../../supervisor/health.ts';
 import { adminClient } from '../admin-client.ts';
 import { MachineRegistry } from './machine-registry.ts';
 import { withReplacement } from './plan.ts';

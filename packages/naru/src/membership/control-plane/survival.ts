@@ -1,12 +1,12 @@
 /** Reports the control plane's machines, and how many of them may fail. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { HealthProbe } from '../../health/health-probe.ts';
 import { monitoringPortOf } from '../../spec/ports.ts';
 import { remoteMembers } from '../../spec/store-members.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { savedCluster } from '../../state/saved-options.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
-import { HealthProbe } from '../../supervisor/health.ts';
 import { hasSurplus, storeTolerance } from './plan.ts';
 
 const survives = (failures: number, machines: number): string =>

@@ -1,8 +1,8 @@
 import { nodes, type Node } from '@naru/api';
+import { hasHeartbeat, hasStarted, healthCheckFailure, passesHealthCheck } from '../../health/health-probe.ts';
+import type { HeartbeatCheck, Probe } from '../../health/readiness.ts';
 import type { JoinedNode } from '../../spec/joined-node.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import { hasHeartbeat, hasStarted, healthCheckFailure, passesHealthCheck } from '../../supervisor/health.ts';
-import type { HeartbeatCheck, Probe } from '../../supervisor/readiness.ts';
 import type { NodeClient } from './node-client.ts';
 
 /** Checks the health of a joined node. It reads the Node's Ready condition with the kubelet's credentials. */

@@ -1,0 +1,67 @@
+/** Relates a cluster's claims to the volume directories of this machine. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { isLocalVolume, localVolumeDirectories, wellKnownLabels, type PersistentVolume } from '@naru/api';
+import { flagValue } from '../spec/process-spec.ts';
+import type { Topology } from '../spec/topology.ts';
+import { diskVolumesOf } from '../state/volume-directories.ts';
+
+interface Claim {
+  /** As `NAMESPACE/NAME`. */
+  readonly name: string;
+  readonly volume: PersistentVolume;
+  /** Undefined unless the volume is bound to one node. */
+  readonly node: string | undefined;
+}
+
+function nodeOf({ spec }: PersistentVolume): string | undefined {
+  const names = (spec?.nodeAffinity?.required?.nodeSelectorTerms ?? [])
+    .flatMap(({ matchExpressions = [] }) => matchExpressions)
+    .flatMap(({ key, operator, values = [] }) => (key === wellKnownLabels.hostname && operator === 'In' ? values : []));
+  return names.length === 1 ? names[0] : undefined;
+}
+
+/** The claims that these volumes are bound to, sorted by name. The phase is set only after the binding, so it may still be Pending. */
+export function boundClaims(volumes: readonly PersistentVolume[]): readonly Claim[] {
+  return volumes
+    .flatMap((volume) => {
+      const { namespace, name, uid } = volume.spec?.claimRef ?? {};
+      const isBound = uid !== undefined && !['Released', 'Failed'].includes(volume.status?.phase ?? '');
+      return isBound ? { name: `${namespace}/${name}`, volume, node: nodeOf(volume) } : [];
+    })
+    .toSorted((a, b) => a.name.localeCompare(b.name, 'en'));
+}
+
+/** Sorts out the claims of the default StorageClass that have no data on this machine. Hollow nodes never have any. */
+export function claimsWithoutData(
+  volumes: readonly PersistentVolume[],
+  { options, processes }: Topology,
+): {
+  /** Those on this machine's nodes, each with the directory that is missing. */
+  readonly lost: readonly (Claim & { readonly path: string })[];
+  /** Those on other nodes. */
+  readonly elsewhere: readonly Claim[];
+} {
+  const claims = options.runtime === 'hollow' ? [] : boundClaims(volumes).filter(({ volume }) => isLocalVolume(volume));
+  const roots = new Map(
+    processes.filter(({ role }) => role === 'kubelet').map(({ node, args }) => [node, flagValue(args, 'root-dir')]),
+  );
+  const lost = claims.flatMap((claim) => {
+    const root = roots.get(claim.node);
+    if (root === undefined) return [];
+    const dirs = [diskVolumesOf(options) ?? [], join(root, localVolumeDirectories.inRootDir)].flat();
+    const paths = dirs.map((dir) => join(dir, claim.volume.metadata.name ?? ''));
+    return paths.some((path) => existsSync(path)) ? [] : { ...claim, path: paths[0] ?? '' };
+  });
+  return { lost, elsewhere: claims.filter(({ node }) => !roots.has(node)) };
+}
+
+/** Nothing if there are none. */
+export function describeLostClaims(lost: ReturnType<typeof claimsWithoutData>['lost']): readonly string[] {
+  if (lost.length === 0) return [];
+  return [
+    'these claims have no data, so their pods cannot start:',
+    ...lost.map(({ name, path }) => `  ${name}: ${path} is missing`),
+    'Mount the disk that has these directories, or copy them there. To start a claim empty, delete it and create it again.',
+  ];
+}

@@ -1,0 +1,144 @@
+/** The Compose service `naru`, which forwards the published ports and reports the cluster's state. */
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { cachedLookup, createLogger } from '@naru/component';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { TcpBalancer } from '../../base/tcp-balancer.ts';
+import type { CommandContext } from '../../base/terminal.ts';
+import { HealthProbe } from '../../health/health-probe.ts';
+import { memoryWarning } from '../../health/memory-use.ts';
+import { isDisabled } from '../../spec/addons.ts';
+import { nodeNames, publishedNodePorts } from '../../spec/compose-cluster.ts';
+import { files } from '../../spec/data-dir-layout.ts';
+import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
+import type { ProcessSpec } from '../../spec/process-spec.ts';
+import type { Topology } from '../../spec/topology.ts';
+import type { StoreObserver } from '../../store/observer/store-observer.ts';
+import { composeCommands, describeDegraded } from '../../store/store-advice.ts';
+import { StoreKeeper } from '../../store/store-keeper.ts';
+import { StoreRecord } from '../../store/store-record.ts';
+import { followCluster } from '../../supervisor/follow-cluster.ts';
+import { removeDisabledAddons } from '../../supervisor/services/addons/remove-addons.ts';
+import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../../supervisor/services/dashboard/host-dashboard.ts';
+import { monitoredControlPlane } from '../../supervisor/services/monitoring/monitored-machine.ts';
+import { MonitoringServer } from '../../supervisor/services/monitoring/monitoring-server.ts';
+import { refusedWorkloadsWarning } from '../../supervisor/services/nodes/refused-workloads.ts';
+import { networkPluginNotice } from '../../supervisor/start-banner.ts';
+import { proxyBeside } from './component-service.ts';
+import { composeProcesses } from './compose-processes.ts';
+import { DASHBOARD_FILE, declareHealthCheck, waitForFiles } from './service-files.ts';
+
+const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
+
+/**
+ * The published ports and their backend services. Empty with process nodes, whose services share this container's network
+ * namespace.
+ */
+export function forwardedPorts({
+  options,
+  apiserverPort,
+}: Topology): readonly { readonly port: number; readonly hosts: readonly string[]; readonly family?: 6 }[] {
+  if (options.runtime === 'process') return [];
+  const { first, last } = publishedNodePorts;
+  const proxies = { hosts: ['kube-proxy', ...nodeNames], ...(options.ipFamily === 'ipv6' && { family: 6 as const }) };
+  return [
+    { port: apiserverPort, hosts: ['apiserver'] },
+    { port: options.portBase + portOffsets.ingressHttp, hosts: ['ingress'] },
+    { port: options.portBase + portOffsets.ingressHttps, hosts: ['ingress'] },
+    ...Array.from({ length: last - first + 1 }, (_, i) => ({ port: first + i, ...proxies })),
+  ];
+}
+
+/** The services' processes, including the kube-proxy sidecars. */
+function allProcesses(topology: Topology): readonly ProcessSpec[] {
+  return topology.processes.flatMap((spec) => {
+    const proxy = proxyBeside(topology, spec);
+    if (proxy === undefined) return [spec];
+    const url = new URL('/readyz', proxy.healthUrl);
+    url.hostname = spec.name;
+    return [spec, { ...proxy, name: spec.name, healthUrl: url.href }];
+  });
+}
+
+function banner({ apiserverPort, publishedIngressPorts, options }: Topology, env: NodeJS.ProcessEnv): string {
+  const ingress = ` -f examples/ingress.yaml
+  curl -H 'host: hello.example' http://127.0.0.1:${publishedIngressPorts?.http}/`;
+  const api = env['NARU_API_PORT'] ?? apiserverPort;
+  return `
+The cluster is ready. In another terminal:
+
+  docker compose cp naru:/naru/admin.pem .
+  curl --cacert admin.pem --cert admin.pem https://127.0.0.1:${api}/api/v1/nodes
+
+  docker compose cp naru:/naru/admin.kubeconfig .
+  kubectl --kubeconfig admin.kubeconfig apply -f examples/hello.yaml${isDisabled('ingress', options) ? '' : ingress}
+
+  docker compose kill "$(docker compose exec -T naru naru leader)"     # kill the leader, and watch the failover here
+
+This host cannot reach a Service's EXTERNAL-IP. Use its NodePort on 127.0.0.1, or kubectl port-forward.`;
+}
+
+/** The engine publishes a port from the container's own address, so the dashboard cannot listen on the container's loopback. */
+async function serveDashboard(
+  topology: Topology,
+  { observer, probe }: { readonly observer: StoreObserver; readonly probe: HealthProbe },
+  { env, print }: CommandContext,
+): Promise<AsyncDisposable> {
+  const { portBase } = topology.options;
+  const port = portBase + portOffsets.dashboard;
+  const dashboard = await hostDashboard(topology, {
+    observer,
+    processes: composeProcesses(topology, probe),
+    probe,
+    listen: { host: ANY_ADDRESS, port },
+    publishedPort: Number(env['NARU_DASHBOARD_PORT'] ?? port),
+    ingressPort: topology.publishedIngressPorts?.http ?? portBase + portOffsets.ingressHttp,
+    exampleFile: EXAMPLE_FILE,
+  });
+  await writeFile(DASHBOARD_FILE, dashboard.url, { mode: 0o600 });
+  print(dashboardLine(dashboard.url));
+  return dashboard;
+}
+
+export async function runFront(topology: Topology, context: CommandContext): Promise<number> {
+  await declareHealthCheck(`http://${HEALTH_ADDRESS}/readyz`);
+  // A restarted container still has the URL of its last run.
+  await rm(DASHBOARD_FILE, { force: true });
+  await using balancers = new AsyncDisposableStack();
+  const lookup = cachedLookup();
+  for (const { port, ...backends } of forwardedPorts(topology))
+    await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, ...backends, port, lookup })).start();
+  // admin.pem is the last file that the `pki` service writes. An existing volume may have it, and still lack the dashboard's identity.
+  const needed = [files.adminPem, files.dashboardKubeconfig].map((each) => join(topology.pki, each));
+  if (!(await waitForFiles(needed, context))) return 0;
+  await using probe = await HealthProbe.open(topology);
+  await using _monitoring = await MonitoringServer.start({
+    machine: { ...monitoredControlPlane(topology), backupIntervalMs: 0 },
+    logger: createLogger({ name: 'naru', level: 'warn' }),
+  });
+  const { members } = topology;
+  await using keeper = new StoreKeeper({
+    members,
+    record: new StoreRecord(topology),
+    admin: probe.store,
+    commands: composeCommands,
+    print: context.print,
+    // A removed member exits by itself, and the container engine restarts it.
+    restart: async () => await Promise.resolve(),
+  });
+  keeper.start();
+  const onDegraded = (down: readonly string[]): void =>
+    context.print(describeDegraded(down, members.length, composeCommands));
+  await using removal = new AsyncDisposableStack();
+  return await followCluster(topology, context, {
+    waitFor: { processes: allProcesses(topology), nodes: nodeNames.length, onDegraded },
+    healthAddress: HEALTH_ADDRESS,
+    whenReady: [banner(topology, context.env), ...networkPluginNotice(topology)].join('\n\n'),
+    async onObserver(observer) {
+      removal.use(await removeDisabledAddons(topology, context.print));
+      for (const warning of [await memoryWarning(topology, probe), await refusedWorkloadsWarning(topology, context)])
+        if (warning !== undefined) context.print(warning);
+      return await serveDashboard(topology, { observer, probe }, context);
+    },
+  });
+}

@@ -1,0 +1,71 @@
+/** A cluster or a joined node whose supervisor runs on this host. */
+import { rotateBackups } from '../../backups/rotate-backups.ts';
+import { NotRunningError } from '../../base/errors.ts';
+import type { CommandContext } from '../../base/terminal.ts';
+import { openNodeHost } from '../../nodes/open-node-host.ts';
+import { describeJoinedNode } from '../../spec/joined-node.ts';
+import type { Topology } from '../../spec/topology.ts';
+import { kindOf, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
+import { memberDataDirs } from '../../store/member-launch.ts';
+import { printSize } from '../../store/take-backup.ts';
+import { ControlClient } from '../../supervisor/control/control-client.ts';
+import type { Backend } from '../backend.ts';
+import { commonMethods } from '../operations/common-methods.ts';
+import { imageMethods } from '../operations/image-methods.ts';
+import { changeKubeconfig } from '../operations/merge-kubeconfig.ts';
+import { createToken, ownCluster } from '../operations/tokens.ts';
+import { down } from './down.ts';
+import { joinMachine } from './join.ts';
+import { logs } from './logs.ts';
+import { reset } from './reset.ts';
+import { restore } from './restore.ts';
+import { status } from './status.ts';
+import { unitActions } from './unit.ts';
+import { up } from './up.ts';
+import { upgradeMachine } from './upgrade.ts';
+
+const pastTense = { kill: 'killed', pause: 'paused', resume: 'resumed', restart: 'restarted' } as const;
+
+export function localBackend(context: CommandContext): Backend {
+  const { dataDir, print } = context;
+  const supervisor = new ControlClient(dataDir);
+  const topology = async (): Promise<Topology> => await savedCluster(dataDir);
+  const access = {
+    topology,
+    requireRunning: async () => await supervisor.status(),
+    dashboardUrl: async () => (await supervisor.status()).dashboardUrl,
+    stopped: (cluster: Topology) =>
+      cluster.store.kind === 'etcd'
+        ? { advice: 'etcd must be running for a backup' }
+        : { dataDirs: memberDataDirs(cluster.processes) },
+  };
+  const imageStores = async () => {
+    const joined = await readJoinOptions(dataDir);
+    const { nodes } = joined ? describeJoinedNode(joined) : await topology();
+    return await openNodeHost(nodes, context).imageStores();
+  };
+  return {
+    ...commonMethods(access, context),
+    ...imageMethods(imageStores, context),
+    up: async (request) => await up(request, context),
+    join: async (request) => await joinMachine(request, context),
+    down: async (graceMs) => await down(graceMs, context),
+    upgrade: async (request) => await upgradeMachine(request, context),
+    reset: async (request) => await reset(request, context),
+    kubeconfig: async (request) => await changeKubeconfig(request, context),
+    unit: async (action, timeoutMs) => await unitActions[action](context, timeoutMs),
+    status: async ({ fails }) => ((await status(context)) || !fails ? 0 : 1),
+    logs: async (name, options) => await logs(name, options, context),
+    async rotateBackups() {
+      const cluster = await topology();
+      if (kindOf(dataDir) === undefined) throw new NotRunningError(`no cluster found in ${dataDir}`);
+      await printSize(await rotateBackups(cluster, context), context);
+    },
+    restore: async (request) => await restore(request, context),
+    createToken: async (request) => await createToken(ownCluster(await topology()), request, context),
+    async control(action, name) {
+      const names = await supervisor.act(action, name);
+      print(names.length === 0 ? 'nothing to do' : `${pastTense[action]} ${names.join(', ')}`);
+    },
+  };
+}

@@ -1,0 +1,167 @@
+/** `naru restore` into a data directory. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { UsageError } from '@naru/component';
+import type { SnapshotContents } from '@naru/embedded/stored-data';
+import { isArchive, readArchive, type Configuration } from '../../backups/backup-archive.ts';
+import { readKeys } from '../../backups/cluster-keys.ts';
+import { isPoolInUse } from '../../backups/pool-conflict.ts';
+import { planRestore, type RestorePlan } from '../../backups/restore-plan.ts';
+import { inspectSnapshot } from '../../backups/snapshot-contents.ts';
+import { checkVolumeTargets, restoreVolumes } from '../../backups/volume-backup.ts';
+import { RefusedError } from '../../base/errors.ts';
+import { commandLine, type CommandContext } from '../../base/terminal.ts';
+import { claimsWithoutData, describeLostClaims } from '../../health/claims.ts';
+import {
+  otherMachines,
+  recordSupersession,
+  refuseWhileServed,
+} from '../../membership/control-plane/supersede-store.ts';
+import { machinesToAsk, type StoreMark } from '../../spec/agreement.ts';
+import type { Machine } from '../../spec/machines.ts';
+import type { ProcessSpec } from '../../spec/process-spec.ts';
+import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { readAgreement } from '../../state/agreement-file.ts';
+import { claimDataDir } from '../../state/data-dir.ts';
+import { forgetMachines, savedCluster, saveOptions } from '../../state/saved-options.ts';
+import { adoptVolumes, createDiskVolumes } from '../../state/volume-directories.ts';
+import { memberDataDir, memberDataDirs } from '../../store/member-launch.ts';
+import { restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
+import { listNames } from '../../store/store-advice.ts';
+import { requireBackupFile, withTemporaryFile } from '../../store/take-backup.ts';
+import { lockStopped } from '../../supervisor/data-dir-lock.ts';
+import type { RestoreRequest } from '../backend.ts';
+
+function pathsOf(member: ProcessSpec): MemberPaths {
+  const current = memberDataDir(member.args);
+  return { current, staging: `${current}.restoring`, staged: `${current}.restoring` };
+}
+
+interface Restore {
+  readonly snapshot: string;
+  /** The cluster before the restore. */
+  readonly before: Topology;
+  /** Undefined for a plain snapshot. */
+  readonly backup: Configuration | undefined;
+  readonly request: RestoreRequest;
+}
+
+/** The other machines of the store that is replaced. @throws RefusedError while one of them serves it */
+async function formerMachines({ before, backup, request }: Restore): Promise<readonly Machine[]> {
+  const { dataDir, machines } = before.options;
+  // An earlier restore, perhaps an interrupted one, has forgotten the list.
+  const known = machinesToAsk({ machines, record: await readAgreement(dataDir) });
+  const former = otherMachines([...(backup?.machines ?? []), ...known]);
+  const keys = [...(await readKeys(before.pki)), ...(backup?.keys ?? [])];
+  const authorities = keys.filter(([name]) => name.endsWith('.crt')).map(([, pem]) => pem);
+  if (!request.force) await refuseWhileServed(former, authorities);
+  return former;
+}
+
+/** A copy at another address must leave the pool to the original. With --force, the original may run at any time. */
+async function mustLeavePool(
+  plan: RestorePlan | undefined,
+  { services }: SnapshotContents,
+  { force }: RestoreRequest,
+): Promise<boolean> {
+  const pool = plan?.options.loadBalancerPool;
+  return pool !== undefined && plan?.formerAddress !== undefined && (force || (await isPoolInUse(pool, services)));
+}
+
+function describeClaims({ volumes }: SnapshotContents, topology: Topology): readonly string[] {
+  const { lost, elsewhere } = claimsWithoutData(volumes, topology);
+  return [
+    ...describeLostClaims(lost),
+    ...(elsewhere.length === 0 ? [] : ['these claims have their data only on nodes that are not on this machine:']),
+    ...elsewhere.map(({ name, node }) => `  ${name} (on ${node})`),
+  ];
+}
+
+/** The machine whose name this one has taken over cannot join it. */
+function describeFormer(former: readonly Machine[], { options }: Topology): readonly string[] {
+  const [replaced = [], others = []] = [true, false].map((isSame) =>
+    former.filter(({ name }) => (name === options.machine?.name) === isSame),
+  );
+  const names = listNames(others.map(({ name, address }) => `${name} (${address})`));
+  return [
+    ...replaced.map(
+      ({ address }) => `This machine replaces the one at ${address}. Unless it is a test copy, keep that one stopped.`,
+    ),
+    ...(others.length === 0
+      ? []
+      : [
+          `This is now the only control-plane machine. Unless it is a test copy, join ${names} again, with a new token from \`naru token create --control-plane\`.`,
+        ]),
+  ];
+}
+
+async function install(restoring: Restore, context: CommandContext): Promise<void> {
+  const { snapshot, before, backup, request } = restoring;
+  const plan = backup && (await planRestore(backup, { dataDir: context.dataDir, replacesKeys: request.replacesKeys }));
+  const { options } = plan ?? before;
+  const { dataDir, etcd, loadBalancerPool } = options;
+  const keepsEtcd = etcd !== undefined && !request.toKvRaft;
+  const adoptsOptions = plan?.adoptsOptions === true;
+  if (keepsEtcd && !adoptsOptions)
+    throw new RefusedError(
+      "this cluster uses an external etcd; restore it with etcd's `snapshot restore`, or pass --to-kv-raft to migrate to the built-in store",
+    );
+  checkVolumeTargets(backup?.volumes ?? [], options, { needsDisk: adoptsOptions });
+  const former = await formerMachines(restoring);
+  // The restored store has members on this machine only.
+  const topology = describeCluster({ ...options, machines: undefined, etcd: keepsEtcd ? etcd : undefined });
+  const prepare = await claimDataDir(dataDir, 'cluster');
+  const notes = [...(plan?.notes ?? [])];
+  const finish = async (store?: StoreMark): Promise<void> => {
+    await plan?.install();
+    if (adoptsOptions) await createDiskVolumes(options);
+    if (topology.nodes.kind === 'host') await adoptVolumes(dataDir, 'node-1');
+    if (backup?.volumes !== undefined) await restoreVolumes(request.file, options, context);
+    const contents = await inspectSnapshot(snapshot, topology);
+    notes.push(...describeClaims(contents, topology));
+    const leavesPool = await mustLeavePool(plan, contents, request);
+    if (leavesPool)
+      notes.push(
+        `This copy has no load balancer pool, because the cluster at ${plan?.formerAddress} may still use it. ` +
+          `If that one is gone for good, add --load-balancer-pool ${loadBalancerPool} to the first \`naru up\`.`,
+      );
+    await recordSupersession(dataDir, store, former);
+    await forgetMachines(dataDir);
+    if (adoptsOptions || etcd !== undefined)
+      await saveOptions({ ...topology.options, ...(leavesPool && { loadBalancerPool: undefined }) });
+  };
+  const retired = memberDataDirs(before.processes);
+  const hadData = retired.some((each) => existsSync(each));
+  if (keepsEtcd) {
+    await prepare();
+    await finish();
+    context.print(
+      `restored the keys and options, but not the objects in etcd (${etcd.servers.join(', ')}). If those are lost, ` +
+        "pass the archive's snapshot.db to etcd's `snapshot restore`, or run this command again with --to-kv-raft.",
+    );
+  } else {
+    const flags = [`--disable-auth=${request.disableAuth}`];
+    const suffix = await restoreMembers(
+      { file: snapshot, topology, pathsOf, flags, retired, prepare, finish },
+      context,
+    );
+    const kept = hadData ? `; the previous data is in ${join(dataDir, `kv-*.${suffix}`)}` : '';
+    context.print(`restored${kept}. Start the cluster with \`${commandLine('up', context)}\`.`);
+    if (etcd !== undefined) context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
+  }
+  for (const note of [...notes, ...describeFormer(former, topology)]) context.remark(note);
+}
+
+export async function restore(request: RestoreRequest, context: CommandContext): Promise<void> {
+  const { file, replacesKeys } = request;
+  const { dataDir } = context;
+  const before = await savedCluster(dataDir);
+  requireBackupFile(file);
+  await using _lock = await lockStopped(dataDir);
+  if (await isArchive(file))
+    await withTemporaryFile(context, async (snapshot) => {
+      await install({ snapshot, before, backup: await readArchive(file, snapshot), request }, context);
+    });
+  else if (replacesKeys) throw new UsageError(`--replace-keys requires a full backup, and ${file} is not one`);
+  else await install({ snapshot: file, before, backup: undefined, request }, context);
+}

@@ -1,0 +1,72 @@
+/** The methods that local and Compose clusters share, because both are reached from this process. */
+import { createLogger, UsageError } from '@naru/component';
+import { takeFullBackup } from '../../backups/full-backup.ts';
+import { takePlainBackup } from '../../backups/plain-backup.ts';
+import { NotRunningError } from '../../base/errors.ts';
+import type { CommandContext } from '../../base/terminal.ts';
+import { earliestExpiry } from '../../pki/certificate-expiry.ts';
+import { ensureClusterPki, keepRenewed } from '../../pki/cluster-pki.ts';
+import type { Topology } from '../../spec/topology.ts';
+import { hideFromGit } from '../../state/data-dir.ts';
+import { printSize, type SnapshotOptions } from '../../store/take-backup.ts';
+import { followCluster } from '../../supervisor/follow-cluster.ts';
+import { dashboardLine } from '../../supervisor/services/dashboard/host-dashboard.ts';
+import type { Backend } from '../backend.ts';
+import { manageMembers } from './members.ts';
+import { printLeader } from './store-state.ts';
+import { deleteToken, listTokens } from './tokens.ts';
+
+interface ClusterAccess {
+  readonly topology: () => Promise<Topology>;
+  /** @throws NotRunningError */
+  readonly requireRunning: () => Promise<unknown>;
+  /** Undefined until the cluster is ready. */
+  readonly dashboardUrl: () => Promise<string | undefined>;
+  /** Where a backup comes from if no member answers. */
+  readonly stopped: (topology: Topology) => SnapshotOptions['stopped'];
+}
+
+type Common = Pick<
+  Backend,
+  'dashboard' | 'leader' | 'watch' | 'member' | 'backup' | 'listTokens' | 'deleteToken' | 'pki'
+>;
+
+export function commonMethods(
+  { topology, requireRunning, dashboardUrl, stopped }: ClusterAccess,
+  context: CommandContext,
+): Common {
+  const { dataDir, print, signal } = context;
+  return {
+    async dashboard() {
+      const url = await dashboardUrl();
+      if (url === undefined)
+        throw new NotRunningError(
+          'no dashboard is running: it starts on the control-plane host once the cluster is ready',
+        );
+      print(dashboardLine(url));
+    },
+    leader: async () => await printLeader(await topology(), context),
+    async watch(options) {
+      await requireRunning();
+      return await followCluster(await topology(), context, options);
+    },
+    member: async (request) => await manageMembers(request, await topology(), requireRunning, context),
+    async backup({ isFull, hasVolumes, file, forEtcd }) {
+      const cluster = await topology();
+      if (hasVolumes === true && cluster.place.kind === 'compose')
+        throw new UsageError('--volumes: under Compose, only the nodes have their volumes');
+      const options = { topology: cluster, file, stopped: stopped(cluster), forEtcd };
+      await (isFull ? takeFullBackup({ ...options, hasVolumes }, context) : takePlainBackup(options, context));
+      if (file !== undefined) await printSize(file, context);
+    },
+    listTokens: async () => await listTokens(context),
+    deleteToken: async (token) => await deleteToken(token, context),
+    async pki(options, { keepsRenewed }) {
+      await ensureClusterPki(options);
+      await hideFromGit(dataDir);
+      const expiry = await earliestExpiry(dataDir, dataDir);
+      print(`certificates and kubeconfigs are in ${dataDir}; earliest certificate expiry: ${expiry}`);
+      if (keepsRenewed) await keepRenewed(options, { logger: createLogger({ name: 'naru', level: 'warn' }), signal });
+    },
+  };
+}

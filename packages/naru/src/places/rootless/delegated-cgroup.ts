@@ -1,0 +1,75 @@
+/** Decides whether a cluster runs without root, and with which cgroups. */
+import { existsSync } from 'node:fs';
+import { access, constants, readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { UsageError } from '@naru/component';
+import { runProgram } from '@naru/node';
+import { requiredControllers } from '../../host/requirements.ts';
+import type { Place } from '../../spec/cluster-spec.ts';
+import { files } from '../../spec/data-dir-layout.ts';
+import type { ClusterOptions } from '../../spec/options.ts';
+import { isInNamespaces } from './namespace-processes.ts';
+
+type CgroupSource = Extract<Place, { kind: 'rootless' }>['cgroups'];
+
+export const CGROUP_ROOT = '/sys/fs/cgroup';
+const DELEGATE_FILE = '/etc/systemd/system/user@.service.d/delegate.conf';
+const SYSTEMD_TIMEOUT_MS = 30_000;
+
+/** Runs the command that follows in a new scope, whose cgroup the user's systemd instance delegates to it. */
+export const inDelegatedScope = ['systemd-run', '--user', '--scope', '--quiet', '--property=Delegate=yes'] as const;
+
+const hasCgroupV2 = (): boolean => existsSync(join(CGROUP_ROOT, 'cgroup.controllers'));
+
+/** Whether the user may create cgroups with limits below this cgroup v2. */
+async function isDelegated(cgroup: string): Promise<boolean> {
+  const dir = join(CGROUP_ROOT, cgroup);
+  try {
+    for (const each of ['.', 'cgroup.procs', 'cgroup.subtree_control']) await access(join(dir, each), constants.W_OK);
+    const available = (await readFile(join(dir, 'cgroup.controllers'), 'utf8')).trim().split(' ');
+    return requiredControllers.every((each) => available.includes(each));
+  } catch {
+    return false;
+  }
+}
+
+/** Prefers a new scope: below a user's systemd instance all cgroups are writable, but only delegated ones may be changed. */
+async function findCgroupSource(env: NodeJS.ProcessEnv): Promise<CgroupSource> {
+  if (!hasCgroupV2()) return 'none';
+  const [program, ...args] = [...inDelegatedScope, 'cat', '/proc/self/cgroup'];
+  const scope = await runProgram(program, args, { env, timeoutMs: SYSTEMD_TIMEOUT_MS }).catch(() => undefined);
+  const [, manager] = /^0::(.*\/user@\d+\.service)\//mu.exec(scope?.stdout ?? '') ?? [];
+  if (manager !== undefined && (await isDelegated(manager))) return 'systemd';
+  const [, current] = /^0::(.*)$/mu.exec(await readFile('/proc/self/cgroup', 'utf8')) ?? [];
+  return current !== undefined && (await isDelegated(current)) ? 'current' : 'none';
+}
+
+/** Why limits would not be enforced for the current user, with the remedy; undefined if they would be. */
+export async function missingForLimits(env: NodeJS.ProcessEnv): Promise<string | undefined> {
+  if (process.getuid?.() === 0 || (await findCgroupSource(env)) !== 'none') return undefined;
+  const remedy = hasCgroupV2()
+    ? `a delegated cgroup: sudo mkdir -p ${dirname(DELEGATE_FILE)} && ` +
+      `printf '[Service]\\nDelegate=${requiredControllers.join(' ')}\\n' | sudo tee ${DELEGATE_FILE}, ` +
+      'reboot, and run naru in a login session, not under su or sudo'
+    : 'cgroup v2: add systemd.unified_cgroup_hierarchy=1 to the kernel command line, and reboot';
+  return `CPU and memory limits are not enforced without ${remedy}`;
+}
+
+/**
+ * Sets `rootless` in the options of `naru up`, if a user other than root starts container nodes.
+ * @throws UsageError if the cluster was created in the other mode
+ */
+export async function withRootless(options: ClusterOptions, env: NodeJS.ProcessEnv): Promise<ClusterOptions> {
+  if (options.runtime !== 'containerd' || isInNamespaces(env)) return options;
+  const isRoot = process.getuid?.() === 0;
+  // The files of images and volumes have other owners in each mode.
+  if (existsSync(join(options.dataDir, files.cluster)) && isRoot !== (options.rootless === undefined))
+    throw new UsageError(
+      `the cluster in ${options.dataDir} was created ${isRoot ? 'without root; start it as its owner' : 'by root; start it with sudo'}, or choose another --data-dir`,
+    );
+  return isRoot ? options : { ...options, rootless: { cgroups: await findCgroupSource(env) } };
+}
+
+/** Whether the cluster runs without root, and this process is outside its namespaces. */
+export const isOutsideNamespaces = (options: ClusterOptions | undefined, env: NodeJS.ProcessEnv): boolean =>
+  options?.rootless !== undefined && !isInNamespaces(env);

@@ -1,0 +1,120 @@
+/** Prints the progress of a start, and the causes if it fails. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { shortList, withCommands, type CommandContext } from '../base/terminal.ts';
+import type { MachineSpec } from '../spec/cluster-spec.ts';
+import type { Role } from '../spec/process-spec.ts';
+import { describeFullDisk } from '../state/disk-space.ts';
+import { quorumOf } from '../store/store-status.ts';
+import { ControlClient } from './control/control-client.ts';
+import { USAGE_EXIT } from './diagnosis.ts';
+import type { ClusterStatus } from './supervisor.ts';
+
+export interface Supervised {
+  readonly machine: MachineSpec;
+  /** How long to wait for all processes to become ready; 0 for no limit. */
+  readonly timeoutMs: number;
+  /** Printed on timeout if too many store members are failing for a quorum. */
+  readonly noQuorumAdvice?: string;
+  /** Asked at each timeout. If it returns true, the processes keep running. */
+  readonly keepsWaiting?: (() => Promise<boolean>) | undefined;
+}
+
+const PROGRESS_POLL_MS = 100;
+
+/** After this long without output, the processes that are not ready yet are listed. */
+const REPORT_PENDING_AFTER_MS = 5_000;
+
+/** A component that has rejected its configuration this often will not start. */
+const REJECTIONS_MAX = 2;
+
+/** The startup phase of each role, in dependency order. */
+const phaseOf = {
+  kv: 'store',
+  apiserver: 'API',
+  'controller-manager': 'controllers and scheduler',
+  scheduler: 'controllers and scheduler',
+  'cluster-dns': 'network services',
+  ingress: 'network services',
+  'metrics-server': 'metrics',
+  containerd: 'nodes',
+  kubelet: 'nodes',
+  'kube-proxy': 'nodes',
+} as const satisfies Record<Role, string>;
+
+/** Why the cluster is not ready, as lines to print. */
+export async function describeCauses(context: CommandContext): Promise<readonly string[]> {
+  const { dataDir } = context;
+  const full = await describeFullDisk(dataDir);
+  const client = new ControlClient(dataDir);
+  const causes = await Promise.all([client.hostFaults(), client.diagnose()]);
+  return [full ?? [], ...causes].flat().map((line) => withCommands(line, context));
+}
+
+/**
+ * Prints each completed startup phase, and the pending processes and the causes if a phase is slow.
+ * @returns the status of the ready cluster, with the seconds that these lines have counted; undefined after the timeout
+ */
+export async function showProgress(
+  status: () => Promise<ClusterStatus>,
+  { machine: { processes }, timeoutMs, noQuorumAdvice, keepsWaiting }: Supervised,
+  context: CommandContext,
+): Promise<ClusterStatus | undefined> {
+  const { print, signal } = context;
+  let lastCause: string | undefined;
+  const isRejected = ({ role, exit, restarts, state }: ClusterStatus['processes'][number]): boolean =>
+    role !== 'kv' && state === 'exited' && exit === USAGE_EXIT && restarts >= REJECTIONS_MAX;
+  const started = performance.now();
+  let elapsed = 0;
+  const seconds = (): string => `${elapsed.toFixed(1)} s`;
+  const waiting = [...new Set(Object.values(phaseOf))]
+    .map((what) => ({ what, all: processes.filter(({ role }) => phaseOf[role] === what) }))
+    .filter(({ all }) => all.length > 0);
+  let saidAt = started;
+  const say = (line: string): void => {
+    print(line);
+    saidAt = performance.now();
+  };
+  while (performance.now() - started < (timeoutMs || Infinity) && !signal.aborted) {
+    const now = await status();
+    elapsed = (performance.now() - started) / 1000;
+    const running = new Set(now.processes.filter(({ state }) => state === 'running').map(({ name }) => name));
+    // The list is empty until a detached supervisor answers.
+    const isRemoved = (name: string): boolean =>
+      now.processes.length > 0 && !now.processes.some((each) => each.name === name);
+    for (let next = waiting[0]; next !== undefined; next = waiting[0]) {
+      const all = next.all.filter(({ name }) => !isRemoved(name));
+      const missing = all.filter(({ name }) => !running.has(name)).map(({ name }) => name);
+      const isLast = waiting.length === 1;
+      const up = all.length - missing.length;
+      // The remaining members usually follow shortly, so a bare quorum is reported only once the whole cluster is ready.
+      const isDegraded = next.what === phaseOf.kv && up >= quorumOf(all.length) && now.ready;
+      if ((missing.length === 0 || isDegraded) && (!isLast || now.ready)) {
+        say(`  ${next.what} ready${missing.length === 0 ? '' : ` without ${shortList(missing)}`} (${seconds()})`);
+        waiting.shift();
+        continue;
+      }
+      if (performance.now() - saidAt > REPORT_PENDING_AFTER_MS) {
+        say(`  waiting for ${shortList(missing) || 'nodes to be Ready'} (${seconds()})`);
+        const [cause] = await describeCauses(context);
+        if (cause !== undefined && cause !== lastCause) say(cause.replaceAll(/^/gmu, '    '));
+        lastCause = cause;
+      }
+      break;
+    }
+    if (now.ready) return { ...now, readySeconds: elapsed };
+    if (Number.isFinite(timeoutMs || Infinity) && keepsWaiting === undefined && now.processes.some(isRejected)) break;
+    await delay(PROGRESS_POLL_MS, undefined, { signal }).catch(() => undefined);
+  }
+  if (signal.aborted) return undefined;
+  elapsed = (performance.now() - started) / 1000;
+  const missing = (await status()).processes.filter(({ state }) => state !== 'running');
+  print(`not ready after ${seconds()}: ${shortList(missing.map(({ name }) => name)) || 'nodes'}`);
+  for (const line of await describeCauses(context)) print(line.replaceAll(/^/gmu, '  '));
+  const members = processes.filter(({ role }) => role === 'kv').length;
+  const failed = missing.filter(
+    ({ role, state, exit }) => role === 'kv' && (state === 'waiting' || exit !== undefined),
+  );
+  if (noQuorumAdvice !== undefined && failed.length > 0 && members - failed.length < quorumOf(members))
+    print(noQuorumAdvice);
+  return undefined;
+}
