@@ -290,7 +290,7 @@ await t.test('a backup that lacks an encryption key says so, and displaces no go
     remark: (line: string) => remarks.push(line),
   };
   await takeFullBackup(
-    { topology, file: composeArchive, stopped: { advice: '' }, forEtcd: undefined },
+    { controlPlane: topology, file: composeArchive, stopped: { advice: '' }, forEtcd: undefined },
     context as never,
   );
   t.match(remarks.join(), /^warning: the backup lacks the encryption key/u);

@@ -15,7 +15,7 @@ import { composeRows, isForNodes, variableOf } from '../src/spec/option-rows.ts'
 import { defaultOptions } from '../src/spec/options.ts';
 import { portOffsets } from '../src/spec/ports.ts';
 import type { ProcessSpec } from '../src/spec/process-spec.ts';
-import { describeCluster, type Topology } from '../src/spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../src/spec/topology.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 
@@ -38,7 +38,8 @@ async function servicesOf(file: string): Promise<Readonly<Record<string, Service
 
 const base = await servicesOf('docker-compose.yml');
 const overrides = await servicesOf('docker-compose.processes.yml');
-const compose = (nodes: ComposeNodes): Topology => describeCompose({ dataDir: '/naru', nodes, address: '172.18.0.7' });
+const compose = (nodes: ComposeNodes): ControlPlane =>
+  describeCompose({ dataDir: '/naru', nodes, address: '172.18.0.7' });
 const flagsOf = ({ args }: ProcessSpec): string[] => args.map((each) => each.slice(0, each.indexOf('=')));
 
 for (const [nodes, runtime] of [['images', 'containerd'] as const, ['processes', 'process'] as const]) {

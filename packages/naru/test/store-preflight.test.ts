@@ -5,7 +5,7 @@ import t, { type Test } from '@naru/testkit/tap';
 import { freePort, reservePortBase, startStore } from '@naru/testkit';
 import { openStoreRecord } from '../src/places/local/store-preflight.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster, type Topology } from '../src/spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../src/spec/topology.ts';
 import { saveOptions } from '../src/state/saved-options.ts';
 import { prepareMember } from '../src/store/member-launch.ts';
 import { StoreRecord } from '../src/store/store-record.ts';
@@ -18,7 +18,7 @@ using ports = await reservePortBase();
 async function stoppedCluster(
   t: Test,
   { wiped, hasRecord }: { readonly wiped: readonly string[]; readonly hasRecord: boolean },
-): Promise<Topology> {
+): Promise<ControlPlane> {
   const dataDir = t.testdir();
   const topology = describeCluster({ ...defaultOptions, dataDir, portBase: ports.portBase });
   await saveOptions(topology.options);
@@ -30,7 +30,7 @@ async function stoppedCluster(
   return topology;
 }
 
-const up = async ({ options }: Topology, ...flags: readonly string[]): Promise<string> =>
+const up = async ({ options }: ControlPlane, ...flags: readonly string[]): Promise<string> =>
   await runCommand(['up', '--data-dir=.', ...flags], { cwd: options.dataDir });
 
 for (const hasRecord of [true, false]) {

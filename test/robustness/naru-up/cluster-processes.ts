@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { loadKubeconfig, type RestClientOptions } from '@naru/client';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import { describeCluster, type Topology } from '../../../packages/naru/src/spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../../../packages/naru/src/spec/topology.ts';
 import { resolveOptions } from '../../../packages/naru/src/state/saved-options.ts';
 import { ControlClient } from '../../../packages/naru/src/supervisor/control/control-client.ts';
 import { HealthProbe } from '../../../packages/naru/src/health/health-probe.ts';
@@ -35,7 +35,7 @@ export type Action = 'kill' | 'pause' | 'resume' | 'restart';
 /** A whole `naru up` of hollow nodes, and the faults that were injected into its processes. */
 export class ClusterProcesses implements AsyncDisposable {
   readonly api: RestClientOptions;
-  readonly topology: Topology;
+  readonly topology: ControlPlane;
   readonly isolation: Isolation | undefined;
   readonly deeds: Deed[] = [];
   /** The processes that are allowed to exit on their own. */
@@ -49,7 +49,7 @@ export class ClusterProcesses implements AsyncDisposable {
 
   private constructor(
     cluster: ProcessCluster,
-    topology: Topology,
+    topology: ControlPlane,
     probe: HealthProbe,
     api: RestClientOptions,
     isolation: Isolation | undefined,

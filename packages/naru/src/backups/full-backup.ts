@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import { replaceFile, takeSnapshot, withTemporaryFile, type BackupTarget } from '../store/take-backup.ts';
 import { encodeArchive, writeVerified, type Configuration } from './backup-archive.ts';
 import { readKeys, unusableKey } from './cluster-keys.ts';
@@ -14,7 +14,7 @@ import { readOptionFiles } from './option-files.ts';
 import { describeLackingClaims, describeMissingKeys, inspectSnapshot } from './snapshot-contents.ts';
 import { findVolumes } from './volume-backup.ts';
 
-async function readConfiguration({ options, pki }: Topology, { remark }: CommandContext): Promise<Configuration> {
+async function readConfiguration({ options, pki }: ControlPlane, { remark }: CommandContext): Promise<Configuration> {
   const keys = await readKeys(pki);
   const unusable = unusableKey(keys);
   if (unusable !== undefined)
@@ -53,13 +53,13 @@ export async function takeFullBackup(
   options: BackupTarget & { readonly incompleteFile?: string; readonly hasVolumes?: boolean | undefined },
   context: CommandContext,
 ): Promise<void> {
-  const { topology, file, incompleteFile = `${file}.incomplete` } = options;
-  const volumes = options.hasVolumes === true ? findVolumes(topology.options, context) : [];
+  const { controlPlane, file, incompleteFile = `${file}.incomplete` } = options;
+  const volumes = options.hasVolumes === true ? findVolumes(controlPlane.options, context) : [];
   await withTemporaryFile(context, async (snapshot) => {
     await takeSnapshot({ ...options, file: snapshot }, context);
     // After the snapshot, so that the encryption keys include those of all its objects.
-    const configuration = await readConfiguration(topology, context);
-    const contents = await inspectSnapshot(snapshot, topology, configuration.files);
+    const configuration = await readConfiguration(controlPlane, context);
+    const contents = await inspectSnapshot(snapshot, controlPlane, configuration.files);
     const missing = describeMissingKeys(contents);
     const archive = encodeArchive(configuration, snapshot, volumes);
     // A backup of a Compose cluster never has the files that FLAGS names.

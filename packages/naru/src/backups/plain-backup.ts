@@ -9,7 +9,7 @@ import { describeLackingClaims, inspectSnapshot } from './snapshot-contents.ts';
 export async function takePlainBackup(options: BackupTarget, context: CommandContext): Promise<void> {
   const take = async (file: string): Promise<readonly string[]> => {
     await takeSnapshot({ ...options, file }, context);
-    return describeLackingClaims(await inspectSnapshot(file, options.topology), []);
+    return describeLackingClaims(await inspectSnapshot(file, options.controlPlane), []);
   };
   const lacking = await (options.file === undefined
     ? withTemporaryFile(context, async (file) => {

@@ -9,7 +9,7 @@ import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { processStartTime } from '../host/processes/process-table.ts';
 import { backupSettings } from '../spec/options.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import { backupIdOf, backupName, expiredBackups } from './backup-plan.ts';
 import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
 import { takeFullBackup } from './full-backup.ts';
@@ -63,17 +63,17 @@ async function createWorkDir(dir: string, id: string): Promise<string> {
 }
 
 async function writeBackup(
-  topology: Topology,
+  controlPlane: ControlPlane,
   { file, incompleteFile, workDir }: Readonly<Record<'file' | 'incompleteFile' | 'workDir', string>>,
   outer: CommandContext,
 ): Promise<void> {
   // The default temporary directory is often in memory, and `requireSpace` has not checked it.
   const context = { ...outer, env: { ...outer.env, TMPDIR: workDir } };
   const archive = join(workDir, 'backup.tar');
-  const { dir } = backupSettings(topology.options);
+  const { dir } = backupSettings(controlPlane.options);
   await takeFullBackup(
     {
-      topology,
+      controlPlane,
       file: archive,
       incompleteFile,
       stopped: { advice: 'a scheduled backup needs a running store' },
@@ -89,21 +89,21 @@ async function writeBackup(
 }
 
 /** @returns the new backup's path. @throws RefusedError */
-export async function rotateBackups(topology: Topology, context: CommandContext): Promise<string> {
-  const { dataDir } = topology.options;
-  const { dir, retention } = backupSettings(topology.options);
+export async function rotateBackups(controlPlane: ControlPlane, context: CommandContext): Promise<string> {
+  const { dataDir } = controlPlane.options;
+  const { dir, retention } = backupSettings(controlPlane.options);
   const timeMs = Date.now();
   try {
     const { id, sinceMs } = await openBackupRecord(dataDir, timeMs);
     const name = backupName({ timeMs, host: hostname(), id });
     const file = join(dir, name);
     const incompleteFile = join(dir, `naru-${id}.tar.incomplete`);
-    await (topology.options.backups?.dir === undefined
+    await (controlPlane.options.backups?.dir === undefined
       ? mkdir(dir, { recursive: true, mode: 0o700 })
       : requireMarked(dir));
     const workDir = await createWorkDir(dir, id);
     try {
-      await writeBackup(topology, { file, incompleteFile, workDir }, context);
+      await writeBackup(controlPlane, { file, incompleteFile, workDir }, context);
     } finally {
       await removeTree(workDir);
     }

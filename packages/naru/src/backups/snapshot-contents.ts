@@ -3,7 +3,7 @@ import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { RefusedError } from '../base/errors.ts';
 import { boundClaims } from '../health/claims.ts';
 import { ENCRYPTION_FLAG } from '../spec/extra-config.ts';
-import { apiserverFlag, type Topology } from '../spec/topology.ts';
+import { apiserverFlag, type ControlPlane } from '../spec/topology.ts';
 import type { NamedFile } from './backup-archive.ts';
 import { readOptionFiles } from './option-files.ts';
 
@@ -15,13 +15,13 @@ const NAMED_MAX = 3;
  */
 export async function inspectSnapshot(
   snapshot: string,
-  topology: Topology,
+  controlPlane: ControlPlane,
   files?: readonly NamedFile[],
 ): Promise<SnapshotContents> {
   const { readSnapshotContents } = await import('@naru/embedded/stored-data');
-  const named = files ?? (await readOptionFiles(topology.options, () => undefined));
-  const config = named.find(({ path }) => path === apiserverFlag(topology, ENCRYPTION_FLAG))?.data.toString();
-  const etcdPrefix = apiserverFlag(topology, 'etcd-prefix') ?? '/registry';
+  const named = files ?? (await readOptionFiles(controlPlane.options, () => undefined));
+  const config = named.find(({ path }) => path === apiserverFlag(controlPlane, ENCRYPTION_FLAG))?.data.toString();
+  const etcdPrefix = apiserverFlag(controlPlane, 'etcd-prefix') ?? '/registry';
   return await readSnapshotContents(snapshot, { config, etcdPrefix }).catch((cause: Error) => {
     throw new RefusedError(`the snapshot failed its verification: ${cause.message}`, { cause });
   });

@@ -27,7 +27,7 @@ import { containerdSocket } from '../spec/host-runtime.ts';
 import { isForNodes, joinRows, optionsOfFlags, optionsOfVariables, passedSettings } from '../spec/option-rows.ts';
 import { ANY_ADDRESS, DNS_PORT, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
 import { overrideFlags, toArgs } from '../spec/process-spec.ts';
-import { EVICTION_HARD, nodeLabels, type Topology } from '../spec/topology.ts';
+import { EVICTION_HARD, nodeLabels, type ControlPlane } from '../spec/topology.ts';
 import { readJoinOptions } from '../state/saved-options.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { serviceCommand } from './cluster-commands.ts';
@@ -45,15 +45,15 @@ interface Service {
 /** Where docker-compose.yml mounts the volume `pki`. */
 const DATA_DIR = '/naru';
 
-async function runPki(topology: Topology, { flags: given, context, naru }: Service): Promise<number> {
-  const { apiserverPort, kubernetesServiceIp, options } = topology;
+async function runPki(controlPlane: ControlPlane, { flags: given, context, naru }: Service): Promise<number> {
+  const { apiserverPort, kubernetesServiceIp, options } = controlPlane;
   // Create the store record first: the members start as soon as the certificates exist.
-  await new StoreRecord(topology).initialize({ isNew: !existsSync(join(topology.pki, 'ca.crt')) });
+  await new StoreRecord(controlPlane).initialize({ isNew: !existsSync(join(controlPlane.pki, 'ca.crt')) });
   // With process nodes the advertised address is fixed and pods may connect to it, so the certificate must cover it.
-  const advertised = options.runtime === 'process' ? [topology.advertiseAddress ?? LOOPBACK] : [];
+  const advertised = options.runtime === 'process' ? [controlPlane.advertiseAddress ?? LOOPBACK] : [];
   const flags = toArgs({
     'data-dir': DATA_DIR,
-    server: topology.componentServer,
+    server: controlPlane.componentServer,
     'admin-server': `https://${LOOPBACK}:${context.env['NARU_API_PORT'] ?? apiserverPort}`,
     hosts: [
       FRONT_SERVICE,
@@ -67,7 +67,7 @@ async function runPki(topology: Topology, { flags: given, context, naru }: Servi
       .flat()
       .join(','),
     kv: String(options.kv),
-    'node-addresses': topology.nodeAddresses.join(','),
+    'node-addresses': controlPlane.nodeAddresses.join(','),
     ...(options.certificateValidityMs && { 'certificate-validity-period': `${options.certificateValidityMs}ms` }),
     'keep-renewed': 'true',
   });
@@ -81,14 +81,14 @@ const TOKEN_TIMEOUT_MS = 300_000;
 const RESOLV_CONF = '/run/resolv.conf';
 
 /** Creates a bootstrap token for the nodes, retrying until the API server is up. */
-async function runToken(topology: Topology, { flags: given, context, naru }: Service): Promise<number> {
+async function runToken(controlPlane: ControlPlane, { flags: given, context, naru }: Service): Promise<number> {
   const flags = toArgs({
-    'data-dir': topology.options.dataDir,
-    server: topology.componentServer,
-    'cluster-cidr': topology.podCidr,
-    'service-cluster-ip-range': topology.serviceCidr,
-    'load-balancer-cidr': topology.loadBalancerCidr,
-    cni: topology.options.cni ?? 'bridge',
+    'data-dir': controlPlane.options.dataDir,
+    server: controlPlane.componentServer,
+    'cluster-cidr': controlPlane.podCidr,
+    'service-cluster-ip-range': controlPlane.serviceCidr,
+    'load-balancer-cidr': controlPlane.loadBalancerCidr,
+    cni: controlPlane.options.cni ?? 'bridge',
   });
   const argv = ['token', 'create', ...flags, ...given];
   const deadline = performance.now() + TOKEN_TIMEOUT_MS;
@@ -97,7 +97,7 @@ async function runToken(topology: Topology, { flags: given, context, naru }: Ser
     try {
       const lines: string[] = [];
       await naru(argv, { print: (line) => lines.push(line), remark: () => undefined });
-      await writeDurably(join(dirname(JOIN_FILE), files.composeIpFamily), topology.options.ipFamily ?? 'ipv4');
+      await writeDurably(join(dirname(JOIN_FILE), files.composeIpFamily), controlPlane.options.ipFamily ?? 'ipv4');
       await writeDurably(JOIN_FILE, `${lines.join('\n')}\n`);
       return 0;
     } catch (error) {
@@ -159,24 +159,24 @@ export async function runComposeService(name: string, service: Service): Promise
   const [address = LOOPBACK] = addressesOf(ANY_ADDRESS);
   const ipFamily = readComposeIpFamily(DATA_DIR);
   const ipv6Address = ipFamily && ipv6Beside(address);
-  const topology = describeCompose({ dataDir: DATA_DIR, nodes, address, ipv6Address, ipFamily, env: context.env });
-  // The environment is valid, since there is a topology.
+  const controlPlane = describeCompose({ dataDir: DATA_DIR, nodes, address, ipv6Address, ipFamily, env: context.env });
+  // The environment is valid, since there is a controlPlane.
   if (name === 'preflight') return 0;
-  if (isAddon(name) && isDisabled(name, topology.options)) return await runDisabled(name, context);
-  if (name === 'pki') return await runPki(topology, service);
-  if (name === 'token') return await runToken(topology, service);
+  if (isAddon(name) && isDisabled(name, controlPlane.options)) return await runDisabled(name, context);
+  if (name === 'pki') return await runPki(controlPlane, service);
+  if (name === 'token') return await runToken(controlPlane, service);
   if (name === 'backup')
-    return await runBackup(topology, parseBackup('-', parseFlags(snapshotFlags, flags), context), context);
+    return await runBackup(controlPlane, parseBackup('-', parseFlags(snapshotFlags, flags), context), context);
   if (name === 'restore') {
     if (flags[0]?.startsWith('-') === false || (context.stdin() as { readonly isTTY?: boolean }).isTTY === true)
       throw new UsageError('usage: docker compose run --rm -T restore [--disable-auth] < FILE');
-    return await runRestore(topology, { disableAuth: parseFlags(disableAuthFlag, flags)['disable-auth'] }, context);
+    return await runRestore(controlPlane, { disableAuth: parseFlags(disableAuthFlag, flags)['disable-auth'] }, context);
   }
-  if (name === FRONT_SERVICE) return await runFront(topology, context);
-  const spec = topology.processes.find((each) => each.name === name);
+  if (name === FRONT_SERVICE) return await runFront(controlPlane, context);
+  const spec = controlPlane.processes.find((each) => each.name === name);
   if (spec === undefined) throw new UsageError(`unknown service ${name} for a cluster whose nodes run ${nodes}`);
   // On Linux, Docker has no name for the host.
   const host = spec.role === 'cluster-dns' ? await dockerHostAddress() : undefined;
   const hosts = host === undefined ? [] : [`--hosts=${HOST_NAME}=${host}`];
-  return await runComponent(topology, { ...spec, args: overrideFlags(spec.args, hosts) }, flags, context);
+  return await runComponent(controlPlane, { ...spec, args: overrideFlags(spec.args, hosts) }, flags, context);
 }

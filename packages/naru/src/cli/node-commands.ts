@@ -104,9 +104,9 @@ The first token with --control-plane restarts the store members, one at a time, 
   flags: tokenFlags,
   words: [1, 2],
   async run({ words: [action, token], values, context, backend, usageError }) {
-    const { server, 'control-plane': controlPlane, ttl: ttlMs } = values;
+    const { server, 'control-plane': forControlPlane, ttl: ttlMs } = values;
     if (!(token === undefined ? ['create', 'list'] : ['delete']).includes(action ?? '')) throw usageError();
-    if (controlPlane && (action !== 'create' || server !== undefined))
+    if (forControlPlane && (action !== 'create' || server !== undefined))
       throw new UsageError(
         '--control-plane is only valid for `naru token create` on a cluster that naru runs, without --server',
       );
@@ -121,7 +121,7 @@ The first token with --control-plane restarts the store members, one at a time, 
             deleteToken: async (each) => await deleteToken(each, context, server),
           };
     if (token !== undefined) return await tokens.deleteToken(token);
-    return await (action === 'list' ? tokens.listTokens() : tokens.createToken({ controlPlane, ttlMs }));
+    return await (action === 'list' ? tokens.listTokens() : tokens.createToken({ forControlPlane, ttlMs }));
   },
 });
 
@@ -197,7 +197,7 @@ A stopped machine can join its cluster again, also at a new address, and keeps i
       extraConfig: givenExtraConfig(line.flags),
       registries: await parseRegistryFlags(values, cwd),
     };
-    const role = { controlPlane: values['control-plane'], certificateKey: values['certificate-key'] };
+    const role = { forControlPlane: values['control-plane'], certificateKey: values['certificate-key'] };
     const hostRuntime = parseHostRuntimeFlags(values, cwd);
     return await cluster.join({
       ...parseStartFlags(values),

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isLocalVolume, localVolumeDirectories, wellKnownLabels, type PersistentVolume } from '@naru/api';
 import { flagValue } from '../spec/process-spec.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import { diskVolumesOf } from '../state/volume-directories.ts';
 
 interface Claim {
@@ -35,7 +35,7 @@ export function boundClaims(volumes: readonly PersistentVolume[]): readonly Clai
 /** Sorts out the claims of the default StorageClass that have no data on this machine. Hollow nodes never have any. */
 export function claimsWithoutData(
   volumes: readonly PersistentVolume[],
-  { options, processes }: Topology,
+  { options, processes }: ControlPlane,
 ): {
   /** Those on this machine's nodes, each with the directory that is missing. */
   readonly lost: readonly (Claim & { readonly path: string })[];

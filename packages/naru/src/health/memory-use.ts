@@ -2,7 +2,7 @@
 import { MEMORY_BUDGET_PATH, type BudgetUsage } from '@naru/component';
 import type { MemoryUse } from '@naru/dashboard';
 import { metricsUrlOf } from '../spec/process-spec.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import type { HealthProbe } from './health-probe.ts';
 
 const NEARLY_FULL_SHARE = 0.8;
@@ -21,7 +21,7 @@ export function memoryUseOf({ memory, disk }: BudgetUsage): MemoryUse {
 
 /** Undefined if the cluster has no budget, or no API server answers. */
 export async function readMemoryUse(
-  { processes, server }: Pick<Topology, 'processes' | 'server'>,
+  { processes, server }: Pick<ControlPlane, 'processes' | 'server'>,
   probe: Pick<HealthProbe, 'fetch'>,
 ): Promise<MemoryUse | undefined> {
   // The shared port may lead to a server that does not answer.
@@ -44,9 +44,9 @@ export function describeMemoryUse({ usedBytes, budgetBytes, state }: MemoryUse):
 
 /** The warning, if the cluster is full or nearly so. */
 export async function memoryWarning(
-  topology: Topology,
+  controlPlane: ControlPlane,
   probe: Pick<HealthProbe, 'fetch'>,
 ): Promise<string | undefined> {
-  const use = await readMemoryUse(topology, probe);
+  const use = await readMemoryUse(controlPlane, probe);
   return use === undefined || use.state === 'ok' ? undefined : describeMemoryUse(use);
 }

@@ -4,7 +4,7 @@ import { messageOf } from '@naru/component';
 import { shortList } from '../base/terminal.ts';
 import { KUBELET_PORT } from '../spec/ports.ts';
 import { registeredNodes } from '../spec/process-spec.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import type { HealthProbe } from './health-probe.ts';
 
 const pressures = {
@@ -37,7 +37,7 @@ export function describeConditions(nodes: readonly Node[]): readonly string[] {
 
 /** Describes the nodes that are NotReady or under pressure, and the kubelets on other machines that the API server cannot reach. */
 export async function describeNodes(
-  { processes, expectsJoinedNodes }: Topology,
+  { processes, expectsJoinedNodes }: ControlPlane,
   probe: Pick<HealthProbe, 'listNodes' | 'whyUnreachable'>,
 ): Promise<readonly string[]> {
   const nodes = await probe.listNodes().catch(messageOf);

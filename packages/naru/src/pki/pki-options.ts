@@ -5,39 +5,39 @@ import { addressesOf } from '../host/host-addresses.ts';
 import { primaryOf } from '../spec/container-network.ts';
 import { sharedNodesAddress } from '../spec/placement.ts';
 import { hasHollowNodes } from '../spec/shared-nodes.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import type { ClusterPkiOptions } from './cluster-pki.ts';
 
 /** The certificates and kubeconfigs that the processes of `naru up` need on this machine. */
-export function pkiOptions(topology: Topology): ClusterPkiOptions {
-  const { options } = topology;
+export function pkiOptions(controlPlane: ControlPlane): ClusterPkiOptions {
+  const { options } = controlPlane;
   const { machine, machines } = options;
   const exposed = machines === undefined ? [] : [machines.self.address];
   return {
-    dir: topology.pki,
+    dir: controlPlane.pki,
     kubeconfigDir: options.dataDir,
-    server: topology.componentServer,
-    adminServer: topology.server,
+    server: controlPlane.componentServer,
+    adminServer: controlPlane.server,
     ...certificateSubjects({
       hosts: [
         ...localHosts,
         hostname(),
-        topology.kubernetesServiceIp,
-        ...(topology.advertiseAddress === undefined
+        controlPlane.kubernetesServiceIp,
+        ...(controlPlane.advertiseAddress === undefined
           ? []
-          : [topology.advertiseAddress, new URL(topology.componentServer).hostname]),
-        ...(topology.apiserverAddresses ?? []),
+          : [controlPlane.advertiseAddress, new URL(controlPlane.componentServer).hostname]),
+        ...(controlPlane.apiserverAddresses ?? []),
         ...addressesOf(options.listen),
         ...(options.tlsSans?.split(',').filter((each) => each !== '') ?? []),
         ...(options.launcher?.hosts ?? []),
       ],
       kv: options.kv,
-      nodeAddresses: topology.nodeAddresses,
+      nodeAddresses: controlPlane.nodeAddresses,
     }),
-    storeMembers: topology.members.map(({ name }) => ({ name, hosts: [...localHosts, name, ...exposed] })),
+    storeMembers: controlPlane.members.map(({ name }) => ({ name, hosts: [...localHosts, name, ...exposed] })),
     ...(machine === undefined
       ? {}
-      : { nodes: [{ name: machine.name, number: 1, hosts: splitDualStack(topology.nodeAddresses[0]) }] }),
+      : { nodes: [{ name: machine.name, number: 1, hosts: splitDualStack(controlPlane.nodeAddresses[0]) }] }),
     sharedNodesAddress: hasHollowNodes(options)
       ? primaryOf(hollowNodeIps(options.ipFamily, sharedNodesAddress(options)))
       : undefined,

@@ -31,7 +31,7 @@ export interface JoinRequest extends StartRequest {
   readonly server?: string | undefined;
   readonly token?: string | undefined;
   readonly caHash?: string | undefined;
-  readonly controlPlane: boolean;
+  readonly forControlPlane: boolean;
   readonly certificateKey?: string | undefined;
   /** The given options of `joinOptionFlags`. */
   readonly rowOptions: RowOptions;
@@ -67,7 +67,7 @@ export interface MemberRequest {
 }
 
 export interface TokenRequest {
-  readonly controlPlane: boolean;
+  readonly forControlPlane: boolean;
   readonly ttlMs: number | undefined;
 }
 

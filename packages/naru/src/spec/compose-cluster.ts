@@ -6,7 +6,7 @@ import { defaultOptions } from './options.ts';
 import { loopbackNetwork, routedNetwork, type Placement } from './placement.ts';
 import { ANY_ADDRESS, portOffsets } from './ports.ts';
 import type { ProcessSpec } from './process-spec.ts';
-import { describePlacement, type Topology } from './topology.ts';
+import { describePlacement, type ControlPlane } from './topology.ts';
 
 /** Whether the nodes run images (docker-compose.yml) or processes (docker-compose.processes.yml). */
 export type ComposeNodes = 'images' | 'processes';
@@ -116,16 +116,16 @@ function serviceName({ name, role, node }: ProcessSpec): string {
 }
 
 /**
- * The topology of the Compose cluster. Processes are named after their services, and health URLs are reachable from the front
+ * The controlPlane of the Compose cluster. Processes are named after their services, and health URLs are reachable from the front
  * service.
  */
-export function describeCompose(settings: ComposeSettings): Topology {
-  const topology = describePlacement(composePlacement(settings));
-  const processes = topology.processes.map((spec) => {
+export function describeCompose(settings: ComposeSettings): ControlPlane {
+  const controlPlane = describePlacement(composePlacement(settings));
+  const processes = controlPlane.processes.map((spec) => {
     const name = serviceName(spec);
     const url = new URL(spec.healthUrl);
     if (url.hostname === ANY_ADDRESS || url.hostname === settings.address) url.hostname = name;
     return { ...spec, name, healthUrl: url.href };
   });
-  return { ...topology, processes };
+  return { ...controlPlane, processes };
 }

@@ -1,6 +1,6 @@
 /**
  * The single definition of a cluster's processes and their flags, for both `naru up` and Compose. Pure: the same placement always
- * yields the same topology.
+ * yields the same controlPlane.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -57,7 +57,7 @@ interface StoreEndpoints {
   readonly allMembers: readonly StoreMember[];
 }
 
-export interface Topology extends Placement, StoreEndpoints {
+export interface ControlPlane extends Placement, StoreEndpoints {
   readonly processes: readonly ProcessSpec[];
 }
 
@@ -68,7 +68,7 @@ export const nodeLabels = (i: number): readonly string[] =>
 export const EVICTION_HARD = 'memory.available<100Mi';
 
 /** Describes the cluster of `naru up`. */
-export function describeCluster(options: ClusterOptions): Topology {
+export function describeCluster(options: ClusterOptions): ControlPlane {
   return describePlacement(machinePlacement(specOf(options)));
 }
 
@@ -90,7 +90,7 @@ function storeEndpointsOf({ store }: Placement): StoreEndpoints {
 const maySpanMachines = ({ options, place }: Placement): boolean =>
   options.listen !== undefined && place.kind !== 'compose';
 
-export function describePlacement(placement: Placement): Topology {
+export function describePlacement(placement: Placement): ControlPlane {
   const base = { ...placement, ...storeEndpointsOf(placement) };
   const { options, nodes, members, hostProxy } = base;
   const hasNodes = nodeCount(options) > 0 || base.expectsJoinedNodes;
@@ -151,7 +151,7 @@ function inCompactProcess(spec: ProcessSpec): ProcessSpec {
 }
 
 /** The value with which the API servers get a flag; undefined if it is unset or empty. */
-export const apiserverFlag = ({ processes }: Pick<Topology, 'processes'>, name: string): string | undefined =>
+export const apiserverFlag = ({ processes }: Pick<ControlPlane, 'processes'>, name: string): string | undefined =>
   flagValue(processes.find(({ role }) => role === 'apiserver')?.args ?? [], name) || undefined;
 
 /** The TLS files with which the API servers and the CLI authenticate to the store. */

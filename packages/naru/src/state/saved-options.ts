@@ -10,7 +10,7 @@ import { describeJoinedNode, type JoinOptions } from '../spec/joined-node.ts';
 import type { MachineList } from '../spec/machines.ts';
 import { withoutDefaults } from '../spec/option-rows.ts';
 import { defaultOptions, optionTable, type ChosenOptions, type ClusterOptions } from '../spec/options.ts';
-import { describeCluster, type Topology } from '../spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../spec/topology.ts';
 import { canChangeFamily } from '../spec/validate-options.ts';
 import { clusterFileSchema, machinesFileSchema, nodeFileSchema } from './options-file-schema.ts';
 import { lastGoodOf, readLastGood, readOptionsFile, writeOptionsFile } from './options-file.ts';
@@ -101,8 +101,8 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
   return named.listen ? named : { ...named, listen: undefined, joinable: undefined };
 }
 
-/** The topology of the cluster that `naru up` has saved. @throws UsageError if its options cannot be resolved */
-export const savedCluster = async (dataDir: string): Promise<Topology> =>
+/** The controlPlane of the cluster that `naru up` has saved. @throws UsageError if its options cannot be resolved */
+export const savedCluster = async (dataDir: string): Promise<ControlPlane> =>
   describeCluster(await resolveOptions(dataDir, {}));
 
 /** The MachineSpec of a data directory, even if its options are damaged; undefined if it has none. */

@@ -5,7 +5,7 @@ import { checkEndpoint, EtcdClient, type EndpointProblem } from '@naru/etcd-clie
 import { RefusedError } from '../base/errors.ts';
 import type { EtcdOptions } from '../spec/options.ts';
 import { flagValue } from '../spec/process-spec.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 
 /** Endpoint problems that can resolve without a configuration change. */
 const transient: readonly EndpointProblem['cause'][] = ['unreachable', 'unavailable', 'learner'];
@@ -42,11 +42,11 @@ async function hasObjects(
  * @throws RefusedError if etcd is unusable; UsageError if the TLS files are invalid
  */
 export async function checkEtcd(
-  topology: Topology,
+  controlPlane: ControlPlane,
   etcd: EtcdOptions,
   { isMoving, print }: { readonly isMoving: boolean; readonly print: (line: string) => void },
 ): Promise<void> {
-  const args = topology.processes.find(({ role }) => role === 'apiserver')?.args ?? [];
+  const args = controlPlane.processes.find(({ role }) => role === 'apiserver')?.args ?? [];
   const access = { tls: await readTls(etcd), prefix: flagValue(args, 'etcd-prefix') ?? '/registry' };
   const answers = await Promise.all(etcd.servers.map(async (url) => await checkEndpoint(url, access)));
   const problems = answers.filter((each) => each !== undefined);
@@ -55,7 +55,7 @@ export async function checkEtcd(
   for (const { message } of problems) print(`degraded: ${message}`);
   if (isMoving && !(await hasObjects(etcd, access)))
     throw new RefusedError(
-      `this etcd contains no Kubernetes data, so the cluster in ${topology.options.dataDir} would start without its objects. ` +
+      `this etcd contains no Kubernetes data, so the cluster in ${controlPlane.options.dataDir} would start without its objects. ` +
         'Migrate them first (see docs/guides/backup.md), or choose another --data-dir',
     );
 }

@@ -9,7 +9,7 @@ import type { CommandContext } from '../base/terminal.ts';
 import type { StoreMark } from '../spec/agreement.ts';
 import type { Placement } from '../spec/placement.ts';
 import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
 import { resetRecord } from './store-record.ts';
 
@@ -34,7 +34,7 @@ export interface MemberPaths {
 
 interface RestoreOptions {
   readonly file: string;
-  readonly topology: Topology;
+  readonly controlPlane: ControlPlane;
   readonly pathsOf: (member: ProcessSpec) => MemberPaths;
   /** Additional flags for `kv-raft restore`. */
   readonly flags: readonly string[];
@@ -64,15 +64,15 @@ const syncParent = async (path: string): Promise<void> => await syncDirectory(di
  * @throws RefusedError
  */
 export async function restoreMembers(options: RestoreOptions, context: CommandContext): Promise<string> {
-  const { topology, pathsOf } = options;
-  const members = topology.processes.filter(({ role }) => role === 'kv');
+  const { controlPlane, pathsOf } = options;
+  const members = controlPlane.processes.filter(({ role }) => role === 'kv');
   const paths = members.map(pathsOf);
   const previous = [...new Set([...paths.map(({ current }) => current), ...(options.retired ?? [])])];
   try {
     const { store, warnings } = await stage(members, options, context);
     for (const warning of warnings) context.remark(`warning: ${warning}`);
     await options.prepare?.();
-    const marker = markerOf(topology);
+    const marker = markerOf(controlPlane);
     if (!existsSync(marker)) await writeDurably(marker, unusedSuffix(previous));
     const suffix = /^before-restore-\d+$/u.exec(await readFile(marker, 'utf8'))?.[0] ?? KEPT;
     for (const current of previous.filter((each) => existsSync(each))) {
@@ -86,7 +86,7 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
       await rename(staged, current);
       await syncParent(current);
     }
-    await resetRecord(topology);
+    await resetRecord(controlPlane);
     await options.finish?.(store);
     await rm(marker);
     await syncParent(marker);

@@ -12,7 +12,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
 import type { Placement } from '../spec/placement.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 
 export interface Replacement {
   /** The request time, formatted for use in file names. It identifies the replacement. */
@@ -117,7 +117,7 @@ export class StoreRecord {
 }
 
 /** Updates the record after a restore or a join: the store exists, and unfinished replacements are obsolete. */
-export async function resetRecord(placement: Pick<Topology, 'recordDir' | 'members'>): Promise<void> {
+export async function resetRecord(placement: Pick<ControlPlane, 'recordDir' | 'members'>): Promise<void> {
   const record = new StoreRecord(placement);
   await record.setState('existing');
   for (const { name } of placement.members) {

@@ -8,13 +8,13 @@ import { guardTemporary, removeTree } from '@naru/node';
 import { Agent } from 'undici';
 import { NotRunningError, RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import { storeMembersOf, watchCredentials } from './cluster-access.ts';
 import { openSnapshot, rankMembers, type CheckSize, type LiveMember } from './live-snapshot.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
 
 export interface SnapshotOptions {
-  readonly topology: Topology;
+  readonly controlPlane: ControlPlane;
   readonly file: string;
   /** The fallback if no member responds: the members' data directories to read, or advice to print if they are inaccessible. */
   readonly stopped: { readonly dataDirs: readonly string[] } | { readonly advice: string };
@@ -79,8 +79,8 @@ async function writeOffline(
   return source;
 }
 
-function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: SnapshotOptions): readonly string[] {
-  const advice = topology.etcd === undefined ? ". Stop the cluster to back up from all members' logs" : '';
+function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { controlPlane }: SnapshotOptions): readonly string[] {
+  const advice = controlPlane.etcd === undefined ? ". Stop the cluster to back up from all members' logs" : '';
   const stale = `the store has no quorum, so the backup from ${name} may be missing the latest writes${advice}`;
   return [
     ...(isCorrupt ? [`${name} has the CORRUPT alarm, so the backup may contain corrupt data`] : []),
@@ -98,9 +98,9 @@ function healthyMembers(live: readonly LiveMember[]): readonly LiveMember[] {
 
 /** Writes an unverified snapshot from the best running member, or else from the members' directories. @throws RefusedError */
 export async function takeSnapshot(options: SnapshotOptions, context: CommandContext): Promise<void> {
-  const { topology, file, stopped, checkSize } = options;
+  const { controlPlane, file, stopped, checkSize } = options;
   const stop = new AbortController();
-  const tls = await watchCredentials(topology, stop.signal).then(
+  const tls = await watchCredentials(controlPlane, stop.signal).then(
     ({ store }) => store.current,
     (error: Error) => {
       if (error instanceof NotRunningError) throw error;
@@ -113,7 +113,7 @@ export async function takeSnapshot(options: SnapshotOptions, context: CommandCon
     const { live, failures } =
       tls instanceof Error
         ? { live: [], failures: [tls.message] }
-        : await rankMembers(storeMembersOf(topology), dispatcher);
+        : await rankMembers(storeMembersOf(controlPlane), dispatcher);
     if (live.length === 0) {
       if ('advice' in stopped)
         throw new RefusedError([`no store member is reachable: ${stopped.advice}`, ...failures].join('\n'));

@@ -8,7 +8,7 @@ import type { CommandContext } from '../base/terminal.ts';
 import { componentCommand, componentEnvironment } from '../host/processes/component-command.ts';
 import { settingName } from '../spec/extra-config.ts';
 import { parseExtraConfig, type ProcessSpec } from '../spec/process-spec.ts';
-import { describeCluster, type Topology } from '../spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../spec/topology.ts';
 import { lastErrorIn, logFileOf, prepareLogs } from '../state/log-files.ts';
 import { hasLog } from '../store/member-launch.ts';
 import { ManagedProcess } from './processes/managed-process.ts';
@@ -59,7 +59,7 @@ export async function checkComponentFlags(
 }
 
 /** Starts the local store members that have data, until the result is disposed. */
-async function startMembers({ processes }: Topology, { dataDir, env, print }: Runner): Promise<AsyncDisposable> {
+async function startMembers({ processes }: ControlPlane, { dataDir, env, print }: Runner): Promise<AsyncDisposable> {
   await prepareLogs(dataDir, []);
   const command = await componentCommand(print);
   const members = new AsyncDisposableStack();
@@ -92,11 +92,11 @@ export async function lostKeys(listOld: ListKeys, listNew: ListKeys): Promise<re
  * @throws RefusedError if only the saved one can read some object
  */
 export async function refuseUnreadableData(
-  topology: Topology,
+  controlPlane: ControlPlane,
   saved: readonly string[],
   runner: Runner,
 ): Promise<void> {
-  const { options, processes, etcd } = topology;
+  const { options, processes, etcd } = controlPlane;
   const ofStorage = (all: readonly string[] = []): Set<string> =>
     new Set(all.filter((each) => STORAGE_SETTING.test(each)));
   const changed = new Set(
@@ -110,7 +110,7 @@ export async function refuseUnreadableData(
     const args = [...apiserver, ...(spec?.args ?? []), '--list-readable-keys', '--log-level=fatal'];
     return new Set((await run(runner, args)).split('\n').filter((each) => each !== ''));
   };
-  await using _members = await startMembers(topology, runner);
+  await using _members = await startMembers(controlPlane, runner);
   const what = `--extra-config: the change of ${[...changed].join(' and ')}`;
   const lost = await lostKeys(
     // The saved file may be gone. It then reads nothing.

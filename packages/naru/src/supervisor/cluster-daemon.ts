@@ -18,7 +18,7 @@ import { ensureClusterPki, keepRenewed } from '../pki/cluster-pki.ts';
 import { pkiOptions } from '../pki/pki-options.ts';
 import { prepareNamespaces } from '../places/rootless/namespace-setup.ts';
 import { ANY_ADDRESS, portOffsets } from '../spec/ports.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import { storeMembersOf } from '../store/cluster-access.ts';
 import { prepareMember } from '../store/member-launch.ts';
 import { StoreObserver } from '../store/observer/store-observer.ts';
@@ -40,10 +40,10 @@ import { printReady } from './start-banner.ts';
 import { supervise, type SupervisedStore } from './supervise.ts';
 import type { ClusterStatus, Supervisor } from './supervisor.ts';
 
-export function supervisedCluster(topology: Topology, timeoutMs: number, context: CommandContext): Supervised {
-  const supervised = { machine: topology, timeoutMs };
-  if ((topology.options.machines?.others.length ?? 0) === 0)
-    return { ...supervised, noQuorumAdvice: describeFailedQuorum(storeCommands(topology, context)) };
+export function supervisedCluster(controlPlane: ControlPlane, timeoutMs: number, context: CommandContext): Supervised {
+  const supervised = { machine: controlPlane, timeoutMs };
+  if ((controlPlane.options.machines?.others.length ?? 0) === 0)
+    return { ...supervised, noQuorumAdvice: describeFailedQuorum(storeCommands(controlPlane, context)) };
   // After a power failure, the first machine to start must still run when the second one does.
   const keepsWaiting = async (): Promise<boolean> => {
     const down = commandLine('down', context);
@@ -60,17 +60,17 @@ async function observe(
   context: CommandContext,
   announce: (dashboardUrl: string) => void,
 ): Promise<ReadyServices> {
-  const { topology } = follower;
-  const { portBase, launcher } = topology.options;
+  const { controlPlane } = follower;
+  const { portBase, launcher } = controlPlane.options;
   await using cleanup = new AsyncDisposableStack();
-  cleanup.use(await removeDisabledAddons(topology, context.print));
-  await announceLocalRegistry(topology, context.print);
+  cleanup.use(await removeDisabledAddons(controlPlane, context.print));
+  await announceLocalRegistry(controlPlane, context.print);
   let print = (_view: StoreView): void => undefined;
   // In the background, the output goes to a log file or to the journal.
   const isWatched = !isNotifying(context.env) && !fstatSync(process.stdout.fd).isFile();
-  const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view), { isWatched }));
+  const observer = cleanup.use(await StoreObserver.start(controlPlane, (view) => print(view), { isWatched }));
   cleanup.use(follower.subscribe(async (now) => await observer.setMembers(storeMembersOf(now))));
-  const dashboard = await hostDashboard(topology, {
+  const dashboard = await hostDashboard(controlPlane, {
     observer,
     probe,
     ...supervisedProcesses(supervisor, (command) => commandLine(command, context)),
@@ -82,22 +82,22 @@ async function observe(
   announce(cleanup.use(dashboard).url);
   print = printStore(context.print);
   print(observer.view);
-  cleanup.use(scheduleBackups(topology.options, context));
+  cleanup.use(scheduleBackups(controlPlane.options, context));
   const owned = cleanup.move();
   return { dashboardUrl: dashboard.url, [Symbol.asyncDispose]: async () => await owned.disposeAsync() };
 }
 
 export async function superviseCluster(
-  topology: Topology,
+  controlPlane: ControlPlane,
   { timeoutMs, whenReady }: { readonly timeoutMs: number; readonly whenReady: string | undefined },
   context: CommandContext,
 ): Promise<number> {
   const stop = new AbortController();
   addAbortListener(context.signal, () => stop.abort());
   const logger = createLogger({ name: 'naru', level: 'warn' });
-  await using follower = new MachineFollower(topology, (line) => context.print(withCommands(line, context)));
+  await using follower = new MachineFollower(controlPlane, (line) => context.print(withCommands(line, context)));
   follower.subscribe(async (now) => await ensureClusterPki(pkiOptions(now)));
-  const renewal = keepRenewed(() => ({ ...pkiOptions(follower.topology), print: context.print }), {
+  const renewal = keepRenewed(() => ({ ...pkiOptions(follower.controlPlane), print: context.print }), {
     logger,
     signal: stop.signal,
   });
@@ -107,13 +107,13 @@ export async function superviseCluster(
       await renewal;
     },
   };
-  await using _namespaces = await prepareNamespaces(topology, logger, context.env);
-  const { nodes } = topology;
+  await using _namespaces = await prepareNamespaces(controlPlane, logger, context.env);
+  const { nodes } = controlPlane;
   await using host = await openNodeHost(nodes, context).prepare();
   using copies =
     nodes.kind === 'containerd' ? copyLoadedImages(imageStoresOf(nodes.network), context.print) : undefined;
-  await using probe = await HealthProbe.open(topology);
-  await using remover = new NodeRemover(topology, stop.signal);
+  await using probe = await HealthProbe.open(controlPlane);
+  await using remover = new NodeRemover(controlPlane, stop.signal);
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> => {
     await copies?.settled();
     const notify = (line: string): void => {
@@ -121,22 +121,25 @@ export async function superviseCluster(
       supervisor.addNotice(line);
     };
     await remover.report(notify);
-    const warning = await memoryWarning(topology, probe);
+    const warning = await memoryWarning(controlPlane, probe);
     if (warning !== undefined) notify(warning);
-    const refused = await refusedWorkloadsWarning(topology, context);
+    const refused = await refusedWorkloadsWarning(controlPlane, context);
     if (refused !== undefined) notify(refused);
     if (host !== undefined) for (const line of await pressureWarnings(probe)) notify(line);
     return await observe(follower, { supervisor, probe }, context, (dashboardUrl) => {
-      printReady(follower.topology, { ...status, dashboardUrl }, whenReady, context);
+      printReady(follower.controlPlane, { ...status, dashboardUrl }, whenReady, context);
       if (!isNotifying(context.env)) context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
     });
   };
-  const agreement = topology.expectsJoinedNodes
-    ? await MachineAgreement.open(() => follower.topology, probe)
+  const agreement = controlPlane.expectsJoinedNodes
+    ? await MachineAgreement.open(() => follower.controlPlane, probe)
     : undefined;
   if (agreement !== undefined) await follower.start(probe.store, (list) => agreement.noteList(list), stop.signal);
-  const store = supervisedStore(follower, probe.store, storeCommands(topology, context));
-  const supervised = { ...supervisedCluster(topology, timeoutMs, context), monitored: monitoredControlPlane(topology) };
+  const store = supervisedStore(follower, probe.store, storeCommands(controlPlane, context));
+  const supervised = {
+    ...supervisedCluster(controlPlane, timeoutMs, context),
+    monitored: monitoredControlPlane(controlPlane),
+  };
   return await supervise({ ...supervised, host, probe, logger, store, agreement, onReady }, context, stop);
 }
 
@@ -146,11 +149,11 @@ function supervisedStore(
   admin: StoreAdmin,
   commands: StoreCommands,
 ): SupervisedStore | undefined {
-  const { topology } = follower;
-  if (topology.members.length === 0) return undefined;
-  const record = new StoreRecord(topology);
+  const { controlPlane } = follower;
+  if (controlPlane.members.length === 0) return undefined;
+  const record = new StoreRecord(controlPlane);
   return {
-    hasRemoteMembers: topology.allMembers.length > topology.members.length,
+    hasRemoteMembers: controlPlane.allMembers.length > controlPlane.members.length,
     prepare: (spec) =>
       spec.role === 'kv' ? async (options) => await prepareMember(follower.current(spec), record, options) : undefined,
     keeper(ports) {
@@ -158,10 +161,10 @@ function supervisedStore(
       return new StoreKeeper({
         ...ports,
         get members() {
-          return follower.topology.members;
+          return follower.controlPlane.members;
         },
         get remoteMembers() {
-          return follower.topology.remoteMembers;
+          return follower.controlPlane.remoteMembers;
         },
         mayJoin: (name) => follower.isListed(name),
         record,

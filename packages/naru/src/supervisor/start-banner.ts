@@ -11,7 +11,7 @@ import type { HostNode } from '../spec/host-node.ts';
 import { builtInImagesOf, loadCommandOf } from '../spec/host-runtime.ts';
 import { DNS_PORT } from '../spec/ports.ts';
 import { sharesProcess } from '../spec/shared-nodes.ts';
-import type { Topology } from '../spec/topology.ts';
+import type { ControlPlane } from '../spec/topology.ts';
 import { describeDegraded, storeCommands } from '../store/store-advice.ts';
 import { dashboardLine } from './services/dashboard/host-dashboard.ts';
 import type { ClusterStatus } from './supervisor.ts';
@@ -49,7 +49,7 @@ export function backgroundLines(context: CommandContext): readonly string[] {
   ];
 }
 
-export function networkPluginNotice({ options, podCidr }: Topology): readonly string[] {
+export function networkPluginNotice({ options, podCidr }: ControlPlane): readonly string[] {
   if (options.cni !== 'none') return [];
   return [`Nodes are NotReady until a network plugin is installed. Its pod CIDR must be ${podCidr}.`];
 }
@@ -132,25 +132,26 @@ export function runtimeNotice(
 
 /** @param whenReady replaces the example commands */
 export function printReady(
-  topology: Topology,
+  controlPlane: ControlPlane,
   status: ClusterStatus,
   whenReady: string | undefined,
   context: CommandContext,
 ): void {
   const { dataDir, print } = context;
-  const { members, allMembers, server } = topology;
+  const { members, allMembers, server } = controlPlane;
   const missing = status.processes.filter(({ role, state }) => role === 'kv' && state !== 'running');
   const names = missing.map(({ name }) => name);
   const slow = missing.filter(({ state, exit }) => state === 'starting' && exit === undefined).map(({ name }) => name);
-  if (names.length > 0) print(describeDegraded(names, allMembers.length, storeCommands(topology, context), slow));
-  for (const line of networkPluginNotice(topology)) print(line);
+  if (names.length > 0) print(describeDegraded(names, allMembers.length, storeCommands(controlPlane, context), slow));
+  for (const line of networkPluginNotice(controlPlane)) print(line);
   // Keep the dashboard's token out of the journal, which other users may be able to read.
   if (status.dashboardUrl !== undefined && !isNotifying(context.env)) print(dashboardLine(status.dashboardUrl));
   if (whenReady !== undefined) return print(whenReady.trimEnd());
   if (isNotifying(context.env)) return print(`ready in ${status.readySeconds?.toFixed(1)} s`);
-  const mayKillLeader = members.length > 0 && members.length === allMembers.length && topology.options.compact !== true;
+  const mayKillLeader =
+    members.length > 0 && members.length === allMembers.length && controlPlane.options.compact !== true;
   const last = commandLine(mayKillLeader ? 'kill kv-leader' : 'status', context);
-  const notice = runtimeNotice(topology, { lowestPort: lowestBindablePort() });
+  const notice = runtimeNotice(controlPlane, { lowestPort: lowestBindablePort() });
   for (const line of [...exampleCommands({ dataDir, server, seconds: status.readySeconds, last }), ...notice, ''])
     print(line);
 }

@@ -8,13 +8,13 @@ import { keyFiles } from '../../backups/cluster-keys.ts';
 import type { MachineReport } from '../../spec/agreement.ts';
 import { ENCRYPTION_FLAG, mustAgree, parseConfigurationSetting, settingName } from '../../spec/extra-config.ts';
 import { optionTable } from '../../spec/options.ts';
-import { apiserverFlag, type Topology } from '../../spec/topology.ts';
+import { apiserverFlag, type ControlPlane } from '../../spec/topology.ts';
 
 /**
  * A file is hashed by content, not by path. The fingerprints are keyed with the CA's key, which prevents offline guessing of a
  * value, such as a token.
  */
-export async function fingerprintSettings({ options, pki }: Topology): Promise<MachineReport['settings']> {
+export async function fingerprintSettings({ options, pki }: ControlPlane): Promise<MachineReport['settings']> {
   const read = async (path: string): Promise<string> =>
     (await readFile(resolve(options.dataDir, path), 'utf8').catch(() => '')).trim();
   const values: (readonly [name: string, value: string])[] = [];
@@ -36,11 +36,11 @@ export async function fingerprintSettings({ options, pki }: Topology): Promise<M
 }
 
 /** The keys with which an API server would start now; undefined if it would reject its file. */
-export async function readEncryptionKeys(topology: Topology): Promise<EncryptionKeys | undefined> {
-  const path = apiserverFlag(topology, ENCRYPTION_FLAG);
+export async function readEncryptionKeys(controlPlane: ControlPlane): Promise<EncryptionKeys | undefined> {
+  const path = apiserverFlag(controlPlane, ENCRYPTION_FLAG);
   if (path === undefined) return [];
   const { encryptionKeysOf } = await import('@naru/embedded/stored-data');
-  return await readText(resolve(topology.options.dataDir, path))
+  return await readText(resolve(controlPlane.options.dataDir, path))
     .then(encryptionKeysOf)
     .catch(() => undefined);
 }

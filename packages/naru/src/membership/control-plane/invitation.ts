@@ -17,7 +17,7 @@ import {
 } from '../../spec/extra-config.ts';
 import { isInherited } from '../../spec/option-rows.ts';
 import { hasEgress, optionTable, type ClusterOptions } from '../../spec/options.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 
 /** Where a joined machine keeps the TLS files of an external etcd, relative to `pki`. */
 export const etcdFiles = {
@@ -44,7 +44,7 @@ async function digestOf(value: string): Promise<string | undefined> {
 }
 
 /** @throws RefusedError if a key is missing */
-export async function collectInvitation({ pki, options }: Topology): Promise<Invitation> {
+export async function collectInvitation({ pki, options }: ControlPlane): Promise<Invitation> {
   const { portBase, etcd } = options;
   const shared = optionTable.filter(isInherited).map(({ option }) => [option, options[option]]);
   const sources = [

@@ -131,15 +131,16 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   const [invitation, settings] = await fetchInvitation(request);
   const options = withListenIpv6(await optionsOf(request, invitation, settings));
-  const topology = describeCluster(options);
-  await requireIngressProxy(topology);
-  const taken = await describePortConflict(topology.processes, undefined);
+  const controlPlane = describeCluster(options);
+  await requireIngressProxy(controlPlane);
+  const taken = await describePortConflict(controlPlane.processes, undefined);
   if (taken !== undefined) throw new RefusedError(taken);
   const [machines, list] = await register(request, options, invitation.files);
   await recordClaim();
   for (const name of [...keyFiles, ...Object.values(etcdFiles)]) {
     const text = invitation.files[name];
-    if (text !== undefined) await (name.endsWith('.key') ? writePrivate : writePublic)(join(topology.pki, name), text);
+    if (text !== undefined)
+      await (name.endsWith('.key') ? writePrivate : writePublic)(join(controlPlane.pki, name), text);
   }
   // The member then never bootstraps a store of its own.
   if (options.etcd === undefined) await resetRecord(describeCluster({ ...options, machines }));

@@ -19,7 +19,7 @@ import {
 } from '../../spec/agreement.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { toArgs, type ProcessSpec } from '../../spec/process-spec.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { readAgreement, saveAgreement } from '../../state/agreement-file.ts';
 import { fingerprintSettings, readEncryptionKeys } from './fingerprints.ts';
 import { observePeers, type PeerProbe } from './observe-peers.ts';
@@ -32,14 +32,14 @@ const SERVE = { action: 'serve', findings: [], silent: [] } as const;
 
 interface Start {
   /** The cluster with the options of its last start. */
-  readonly before: Topology;
+  readonly before: ControlPlane;
   readonly isForced: boolean;
   /** A start at boot waits where a user's is refused, so that the machine's store member runs. */
   readonly isUnattended: boolean;
 }
 
 export class MachineAgreement {
-  readonly #topology: () => Topology;
+  readonly #controlPlane: () => ControlPlane;
   readonly #probe: PeerProbe;
   #record: AgreementRecord;
   /** The record as the file has it. */
@@ -51,16 +51,16 @@ export class MachineAgreement {
   /** The keys of an adopted API server that the record does not list. */
   #assumed: EncryptionKeys = [];
 
-  private constructor(topology: () => Topology, probe: PeerProbe, record: AgreementRecord) {
-    this.#topology = topology;
+  private constructor(controlPlane: () => ControlPlane, probe: PeerProbe, record: AgreementRecord) {
+    this.#controlPlane = controlPlane;
     this.#probe = probe;
     this.#record = record;
     this.#saved = JSON.stringify(record);
   }
 
-  static async open(topology: () => Topology, probe: PeerProbe): Promise<MachineAgreement> {
-    const agreement = new MachineAgreement(topology, probe, await readAgreement(topology().options.dataDir));
-    agreement.#assumed = (await readEncryptionKeys(topology())) ?? [];
+  static async open(controlPlane: () => ControlPlane, probe: PeerProbe): Promise<MachineAgreement> {
+    const agreement = new MachineAgreement(controlPlane, probe, await readAgreement(controlPlane().options.dataDir));
+    agreement.#assumed = (await readEncryptionKeys(controlPlane())) ?? [];
     return agreement;
   }
 
@@ -69,12 +69,12 @@ export class MachineAgreement {
     const encryption = this.#apiservers.map(
       (name) => this.#starting.get(name) ?? served?.find((each) => each.name === name)?.keys ?? this.#assumed,
     );
-    const isListed = this.#topology().options.machines !== undefined;
+    const isListed = this.#controlPlane().options.machines !== undefined;
     return { store, list: isListed ? list : undefined, settings: this.#settings, encryption };
   }
 
   get #apiservers(): readonly string[] {
-    return this.#topology().processes.flatMap(({ role, name }) => (role === 'apiserver' ? name : []));
+    return this.#controlPlane().processes.flatMap(({ role, name }) => (role === 'apiserver' ? name : []));
   }
 
   /** Records the list of machines that this machine has read from its API server. */
@@ -84,12 +84,12 @@ export class MachineAgreement {
 
   /** Asks the peers, and decides. */
   async check({ isStarting = false } = {}): Promise<AgreementStatus> {
-    const topology = this.#topology();
-    const { machines } = topology.options;
+    const controlPlane = this.#controlPlane();
+    const { machines } = controlPlane.options;
     const peers = machinesToAsk({ machines, record: this.#record });
     if (machines === undefined && peers.length === 0) return SERVE;
-    this.#settings = await fingerprintSettings(topology);
-    const observation = await observePeers(topology, peers, this.#probe);
+    this.#settings = await fingerprintSettings(controlPlane);
+    const observation = await observePeers(controlPlane, peers, this.#probe);
     const record = learn({ machines, record: this.#record, observation }, Date.now());
     const verdict = decide({ machines, record, observation, own: this.report, isStarting });
     this.#record = record;
@@ -124,7 +124,7 @@ export class MachineAgreement {
       } finally {
         this.#starting.delete(name);
       }
-      const { options, etcd } = this.#topology();
+      const { options, etcd } = this.#controlPlane();
       const id = this.#record.store?.id;
       if (options.machines === undefined) return args;
       await this.#save();
@@ -151,7 +151,7 @@ export class MachineAgreement {
   }
 
   async #announce(name: string): Promise<void> {
-    const keys = await readEncryptionKeys(this.#topology());
+    const keys = await readEncryptionKeys(this.#controlPlane());
     if (keys !== undefined) this.#starting.set(name, keys);
   }
 
@@ -160,7 +160,7 @@ export class MachineAgreement {
     await (this.#saving = this.#saving.then(async () => {
       const record = this.#record;
       if (JSON.stringify(record) === this.#saved) return;
-      await saveAgreement(this.#topology().options.dataDir, record).then(
+      await saveAgreement(this.#controlPlane().options.dataDir, record).then(
         () => (this.#saved = JSON.stringify(record)),
         () => undefined,
       );
@@ -173,10 +173,10 @@ export class MachineAgreement {
  * @returns the warnings
  * @throws MustNotServeError
  */
-export async function checkAgreement(topology: Topology, start: Start): Promise<readonly string[]> {
-  if (!topology.expectsJoinedNodes) return [];
-  await using probe = await HealthProbe.open(topology);
-  const { findings } = await (await MachineAgreement.open(() => topology, probe)).checkStart(start);
+export async function checkAgreement(controlPlane: ControlPlane, start: Start): Promise<readonly string[]> {
+  if (!controlPlane.expectsJoinedNodes) return [];
+  await using probe = await HealthProbe.open(controlPlane);
+  const { findings } = await (await MachineAgreement.open(() => controlPlane, probe)).checkStart(start);
   const refusal = findings.find(({ action }) => action === 'refuse');
   if (refusal !== undefined) throw new MustNotServeError(refusal.text);
   return findings.filter(({ action }) => action === 'warn').map(({ text }) => text);

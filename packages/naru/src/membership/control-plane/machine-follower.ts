@@ -12,7 +12,7 @@ import type { ListMark } from '../../spec/agreement.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { ListedMember, Machine, MachineList } from '../../spec/machines.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../../spec/topology.ts';
 import { readMachineList, saveMachineList } from '../../state/saved-options.ts';
 import { storeMembersOf } from '../../store/cluster-access.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
@@ -34,10 +34,10 @@ export interface MemberProcesses {
 }
 
 type Ports = MemberProcesses & { readonly admin: StoreAdmin; readonly registry: MachineRegistry };
-type Listener = (topology: Topology) => Promise<void>;
+type Listener = (controlPlane: ControlPlane) => Promise<void>;
 
 /** Whether the store knows every local member by an address that other machines can reach. */
-export const isExposed = ({ members }: Topology, state: StoreState): boolean =>
+export const isExposed = ({ members }: ControlPlane, state: StoreState): boolean =>
   state.members !== undefined &&
   members.every((member) => entryOf(member, state.members)?.peerUrls.includes(member.peerUrl) !== false);
 
@@ -45,7 +45,7 @@ export class MachineFollower implements AsyncDisposable {
   readonly #print: (line: string) => void;
   readonly #listeners = new Set<Listener>();
   readonly #stop = new AbortController();
-  #topology: Topology;
+  #controlPlane: ControlPlane;
   #processes: MemberProcesses | undefined;
   #client: RestClient | undefined;
   #onList: ((list: ListMark) => void) | undefined;
@@ -55,22 +55,22 @@ export class MachineFollower implements AsyncDisposable {
   #listedMembers: readonly ListedMember[] = [];
   #loop: Promise<void> | undefined;
 
-  constructor(topology: Topology, print: (line: string) => void) {
-    this.#topology = topology;
+  constructor(controlPlane: ControlPlane, print: (line: string) => void) {
+    this.#controlPlane = controlPlane;
     this.#print = print;
   }
 
-  /** The topology with the latest list of machines. */
-  get topology(): Topology {
-    return this.#topology;
+  /** The controlPlane with the latest list of machines. */
+  get controlPlane(): ControlPlane {
+    return this.#controlPlane;
   }
 
   /** The latest specification of a process. */
   current(spec: ProcessSpec): ProcessSpec {
-    return this.#topology.processes.find(({ name }) => name === spec.name) ?? spec;
+    return this.#controlPlane.processes.find(({ name }) => name === spec.name) ?? spec;
   }
 
-  /** Calls `listener` with each changed topology, before the processes learn of it, until the result is disposed. */
+  /** Calls `listener` with each changed controlPlane, before the processes learn of it, until the result is disposed. */
   subscribe(listener: Listener): Disposable {
     this.#listeners.add(listener);
     return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
@@ -79,7 +79,7 @@ export class MachineFollower implements AsyncDisposable {
   /** Follows the list until `signal` aborts, and keeps the endpoints of `admin` current. `onList` receives each list that is read. */
   async start(admin: StoreAdmin, onList: (list: ListMark) => void, signal: AbortSignal): Promise<void> {
     this.#onList = onList;
-    this.subscribe(async (topology) => await Promise.resolve(admin.setEndpoints(storeMembersOf(topology))));
+    this.subscribe(async (controlPlane) => await Promise.resolve(admin.setEndpoints(storeMembersOf(controlPlane))));
     await this.#writeServers();
     this.#loop = this.#run(admin, AbortSignal.any([signal, this.#stop.signal]));
   }
@@ -126,7 +126,7 @@ export class MachineFollower implements AsyncDisposable {
   }
 
   async #reconcile(admin: StoreAdmin): Promise<void> {
-    const { options, server } = this.#topology;
+    const { options, server } = this.#controlPlane;
     // `naru token create --control-plane` writes the first list.
     const before = options.machines ?? (await readMachineList(options.dataDir));
     if (before === undefined) return await this.#deleteStaleList();
@@ -149,7 +149,7 @@ export class MachineFollower implements AsyncDisposable {
   /** A restored store lists the machines of the cluster that was backed up, and nodes must not fail over to those. */
   async #deleteStaleList(): Promise<void> {
     if (!this.#mayHaveStaleList) return;
-    this.#client ??= await adminClient(this.#topology.options.dataDir, this.#topology.server);
+    this.#client ??= await adminClient(this.#controlPlane.options.dataDir, this.#controlPlane.server);
     await new MachineRegistry(this.#client).delete();
     this.#mayHaveStaleList = false;
     await this.#disconnect();
@@ -158,7 +158,7 @@ export class MachineFollower implements AsyncDisposable {
   async #changeMembers(list: MachineList, own: Machine | undefined, ports: Ports): Promise<void> {
     const { admin, registry } = ports;
     for (const member of own?.members ?? []) if (member.replace !== undefined) await this.#replace(member, registry);
-    const unlisted = this.#topology.members.find(({ name }) => !this.isListed(name));
+    const unlisted = this.#controlPlane.members.find(({ name }) => !this.isListed(name));
     const mayShrink = list.self.members.length > 1 && list.others.length > 0;
     if (this.#isExposed && unlisted === undefined && !mayShrink) return;
     const state = await admin.state();
@@ -175,8 +175,8 @@ export class MachineFollower implements AsyncDisposable {
 
   /** Takes the next step of moving the local members from loopback to this machine's address, one member at a time. */
   async #expose(state: StoreState, { admin, restart }: Ports): Promise<void> {
-    const { members } = this.#topology;
-    this.#isExposed = isExposed(this.#topology, state);
+    const { members } = this.#controlPlane;
+    this.#isExposed = isExposed(this.#controlPlane, state);
     if (!members.every(({ name }) => state.statuses.some(({ member, hasLeader }) => member === name && hasLeader)))
       return;
     for (const member of members) {
@@ -192,7 +192,7 @@ export class MachineFollower implements AsyncDisposable {
 
   /** Passes a request from another machine on to the store keeper. */
   async #replace({ name, replace = '0' }: ListedMember, registry: MachineRegistry): Promise<void> {
-    const record = new StoreRecord(this.#topology);
+    const record = new StoreRecord(this.#controlPlane);
     if ((await record.replacement(name)) === undefined)
       await record.requestReplacement(name, BigInt(`0x${replace}`) || undefined);
     await registry.update((machines) => withReplacement(machines, name, undefined));
@@ -201,23 +201,23 @@ export class MachineFollower implements AsyncDisposable {
   async #retire(name: string, { self, others }: MachineList, { remove }: MemberProcesses): Promise<void> {
     await remove(name);
     await this.#adopt({ self: { ...self, members: self.members.filter((each) => each.name !== name) }, others });
-    await new StoreRecord(this.#topology).endReplacement(name);
-    const directory = join(this.#topology.options.dataDir, name);
+    await new StoreRecord(this.#controlPlane).endReplacement(name);
+    const directory = join(this.#controlPlane.options.dataDir, name);
     this.#print(`${name} is no longer a member of the store; ${directory} can be deleted`);
   }
 
   async #adopt(machines: MachineList): Promise<void> {
-    const { options } = this.#topology;
+    const { options } = this.#controlPlane;
     if (isDeepStrictEqual(machines, options.machines)) return;
-    const topology = describeCluster({ ...options, machines });
+    const controlPlane = describeCluster({ ...options, machines });
     await saveMachineList(options.dataDir, machines);
-    for (const listener of this.#listeners) await listener(topology);
-    this.#topology = topology;
+    for (const listener of this.#listeners) await listener(controlPlane);
+    this.#controlPlane = controlPlane;
     await this.#writeServers();
   }
 
   async #writeServers(): Promise<void> {
-    const { options, componentServer, storeEndpoints } = this.#topology;
+    const { options, componentServer, storeEndpoints } = this.#controlPlane;
     if (options.machines === undefined) return;
     const write = async (file: string, urls: readonly string[]): Promise<void> =>
       await writeDurably(join(options.dataDir, file), urls.map((url) => `${url}\n`).join(''));

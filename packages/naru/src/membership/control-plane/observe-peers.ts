@@ -4,7 +4,7 @@ import type { HealthProbe } from '../../health/health-probe.ts';
 import type { MachineReport, Observation, StoreMark } from '../../spec/agreement.ts';
 import type { Machine } from '../../spec/machines.ts';
 import { monitoringPortOf, REPORT_PATH } from '../../spec/ports.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { parseReport } from '../../state/agreement-file.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
 import type { StoreStatus } from '../../store/store-status.ts';
@@ -42,7 +42,7 @@ async function membersOf({ members, statuses }: StoreState, probe: PeerProbe): P
 }
 
 export async function observePeers(
-  { etcd, members, options }: Topology,
+  { etcd, members, options }: ControlPlane,
   peers: readonly Machine[],
   probe: PeerProbe,
 ): Promise<Observation> {

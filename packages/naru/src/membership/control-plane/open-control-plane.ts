@@ -8,7 +8,7 @@ import { RefusedError } from '../../base/errors.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
 import { MACHINES } from '../../spec/machines.ts';
 import { initialMembers } from '../../spec/store-members.ts';
-import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../../spec/topology.ts';
 import { loopbackServerOf } from '../../spec/validate-options.ts';
 import { saveMachineList } from '../../state/saved-options.ts';
 import { listNames } from '../../store/store-advice.ts';
@@ -21,11 +21,15 @@ const EXPOSE_TIMEOUT_MS = 120_000;
 const POLL_MS = 250;
 
 /** Lists this machine as the control plane's only one. The supervisor then moves its store members to `address`. */
-async function listFirstMachine(topology: Topology, address: string, client: RestClient): Promise<Topology> {
-  const { options, apiserverPort } = topology;
-  await using probe = await HealthProbe.open(topology);
+async function listFirstMachine(
+  controlPlane: ControlPlane,
+  address: string,
+  client: RestClient,
+): Promise<ControlPlane> {
+  const { options, apiserverPort } = controlPlane;
+  await using probe = await HealthProbe.open(controlPlane);
   const statuses = await probe.storeStatus();
-  const names = topology.members.map(({ name }) => name);
+  const names = controlPlane.members.map(({ name }) => name);
   const down = names.filter((name) => !statuses.some(({ member, hasLeader }) => member === name && hasLeader));
   if (down.length > 0)
     throw new RefusedError(`the store members must restart one at a time, so first repair ${listNames(down)}`);
@@ -39,7 +43,7 @@ async function listFirstMachine(topology: Topology, address: string, client: Res
 }
 
 /** Makes the store reachable from other machines, and waits until it is. @throws UsageError or RefusedError */
-export async function openControlPlane(before: Topology, address: string, client: RestClient): Promise<void> {
+export async function openControlPlane(before: ControlPlane, address: string, client: RestClient): Promise<void> {
   if (before.place.kind !== 'local')
     throw new UsageError('--control-plane requires a cluster that runs as root in the network of its host');
   if (before.options.compact === true)
@@ -49,17 +53,17 @@ export async function openControlPlane(before: Topology, address: string, client
   const local = loopbackServerOf(before.etcd);
   if (local !== undefined)
     throw new UsageError(`other machines cannot reach etcd at ${local}; restart the cluster with other --etcd-servers`);
-  const topology = before.options.machines === undefined ? await listFirstMachine(before, address, client) : before;
-  if (topology.etcd !== undefined) return;
-  await using probe = await HealthProbe.open(topology);
-  const isListening = async () => isExposed(topology, await probe.store.state());
+  const controlPlane = before.options.machines === undefined ? await listFirstMachine(before, address, client) : before;
+  if (controlPlane.etcd !== undefined) return;
+  await using probe = await HealthProbe.open(controlPlane);
+  const isListening = async () => isExposed(controlPlane, await probe.store.state());
   if (await until(isListening, EXPOSE_TIMEOUT_MS, { intervalMs: POLL_MS })) return;
   throw new RefusedError(`timed out waiting for the store to listen on ${address}; check \`naru status\``);
 }
 
 /** The objects that give one token's holder the encrypted keys. The garbage collector deletes them with the token. */
 export async function invitationObjects(
-  topology: Topology,
+  controlPlane: ControlPlane,
   {
     id,
     secret,
@@ -69,7 +73,7 @@ export async function invitationObjects(
   const name = invitationName(id);
   const ownerReferences = [{ apiVersion: 'v1', kind: 'Secret', name: secret.metadata.name, uid: secret.metadata.uid }];
   const metadata = { name, namespace: TOKEN_NAMESPACE, ownerReferences };
-  const data = { [INVITATION_FIELD]: seal(await collectInvitation(topology), certificateKey).toString('base64') };
+  const data = { [INVITATION_FIELD]: seal(await collectInvitation(controlPlane), certificateKey).toString('base64') };
   const sealed = { apiVersion: 'v1', kind: 'Secret', metadata, data };
   return [
     { resource: secrets, object: sealed },

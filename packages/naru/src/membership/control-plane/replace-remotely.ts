@@ -2,7 +2,7 @@ import { poll } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { entryOf, type ManagedMember } from '../../store/replacement-plan.ts';
 import type { StoreAdmin } from '../../store/store-admin.ts';
 import { adminClient } from '../admin-client.ts';
@@ -14,20 +14,20 @@ const POLL_MS = 250;
 /** Asks another machine to replace its member, and waits until the new member votes. @throws RefusedError */
 export async function replaceRemotely(
   member: ManagedMember,
-  topology: Topology,
+  controlPlane: ControlPlane,
   admin: StoreAdmin,
   { timeoutMs, print, signal }: Pick<CommandContext, 'print' | 'signal'> & { readonly timeoutMs: number },
 ): Promise<void> {
   const { name } = member;
-  const { options } = topology;
+  const { options } = controlPlane;
   const machine = options.machines?.others.find(({ members }) => members.some((each) => each.name === name));
-  await using probe = await HealthProbe.open(topology);
+  await using probe = await HealthProbe.open(controlPlane);
   if ((await probe.healthStatus({ role: 'apiserver', healthUrl: `${machine?.server}/livez` })) === undefined)
     throw new RefusedError(
       `cannot replace ${name}: its machine does not respond. If it is lost, run \`naru member remove ${machine?.name}\`, and join a new one`,
     );
   const oldId = entryOf(member, (await admin.state()).members)?.id ?? 0n;
-  await using client = await adminClient(options.dataDir, topology.server);
+  await using client = await adminClient(options.dataDir, controlPlane.server);
   await new MachineRegistry(client)
     .update((machines) => withReplacement(machines, name, oldId.toString(16)))
     .catch((cause: Error) => {

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { HealthProbe } from '../../health/health-probe.ts';
 import { monitoringPortOf } from '../../spec/ports.ts';
 import { remoteMembers } from '../../spec/store-members.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { savedCluster } from '../../state/saved-options.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
@@ -23,7 +23,7 @@ export const isUnreadyMachine = (line: string): boolean => line.startsWith(UNREA
  * @param silent the addresses of the machines that give no report
  */
 export async function describeSurvival(
-  { options }: Topology,
+  { options }: ControlPlane,
   probe: HealthProbe,
   { state, silent = [] }: { readonly state: StoreState | undefined; readonly silent?: readonly string[] | undefined },
 ): Promise<readonly string[]> {
@@ -60,18 +60,18 @@ const POLL_MS = 500;
  */
 export async function awaitMembership(dataDir: string, signal: AbortSignal): Promise<readonly string[]> {
   for (const deadline = performance.now() + TIMEOUT_MS; ; await delay(POLL_MS)) {
-    const topology = await savedCluster(dataDir);
-    await using probe = await HealthProbe.open(topology);
-    const state = topology.etcd === undefined ? await probe.store.state() : undefined;
+    const controlPlane = await savedCluster(dataDir);
+    await using probe = await HealthProbe.open(controlPlane);
+    const state = controlPlane.etcd === undefined ? await probe.store.state() : undefined;
     // A machine that has abandoned its join has no member.
-    const others = (topology.options.machines?.others ?? []).filter((machine) =>
+    const others = (controlPlane.options.machines?.others ?? []).filter((machine) =>
       remoteMembers(machine).some((each) => entryOf(each, state?.members) !== undefined),
     );
     const isSettled =
       state === undefined ||
       (!others.some((machine) => hasSurplus(machine, others.length)) &&
-        state.members?.every((entry) => topology.allMembers.some((each) => entryOf(each, [entry]))) === true);
+        state.members?.every((entry) => controlPlane.allMembers.some((each) => entryOf(each, [entry]))) === true);
     if (isSettled || signal.aborted || performance.now() > deadline)
-      return await describeSurvival(topology, probe, { state });
+      return await describeSurvival(controlPlane, probe, { state });
   }
 }

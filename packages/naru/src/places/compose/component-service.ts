@@ -17,7 +17,7 @@ import { NodeCleanup } from '../../host/processes/node-cleanup.ts';
 import { KV_METRICS_PORT } from '../../spec/compose-cluster.ts';
 import { budgetArgs, memoryBudgetBytes } from '../../spec/memory-budget.ts';
 import { overrideFlags, type ProcessSpec } from '../../spec/process-spec.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { prepareMember } from '../../store/member-launch.ts';
 import { refuseInterruptedRestore } from '../../store/restore-members.ts';
 import { StoreRecord } from '../../store/store-record.ts';
@@ -27,7 +27,7 @@ import { declareHealthCheck, HEALTH_FILE, waitForFiles } from './service-files.t
 const withProxy: readonly ProcessSpec['role'][] = ['apiserver', 'ingress'];
 
 /** The kube-proxy that runs in the container of this process, if any. */
-export function proxyBeside({ processes }: Topology, { role }: ProcessSpec): ProcessSpec | undefined {
+export function proxyBeside({ processes }: ControlPlane, { role }: ProcessSpec): ProcessSpec | undefined {
   const proxy = withProxy.includes(role) ? processes.find(({ name }) => name === 'kube-proxy') : undefined;
   if (proxy === undefined || role !== 'ingress') return proxy;
   // A NodePort on the ingress's address would lend its NetworkPolicy identity to any client.
@@ -35,7 +35,7 @@ export function proxyBeside({ processes }: Topology, { role }: ProcessSpec): Pro
 }
 
 /** Declares the container's health check. @returns the extra component flags that the check needs */
-async function prepareHealthCheck({ apiserverPort }: Topology, spec: ProcessSpec): Promise<readonly string[]> {
+async function prepareHealthCheck({ apiserverPort }: ControlPlane, spec: ProcessSpec): Promise<readonly string[]> {
   if (spec.role !== 'apiserver') {
     await declareHealthCheck(spec.role === 'kv' ? `http://${LOOPBACK}:${KV_METRICS_PORT}/health` : spec.healthUrl);
     return [];
@@ -49,7 +49,7 @@ async function prepareHealthCheck({ apiserverPort }: Topology, spec: ProcessSpec
 
 /** The whole cluster must fit on the host, and this process in its container. */
 export function memoryFlags(
-  { processes }: Topology,
+  { processes }: ControlPlane,
   spec: ProcessSpec,
   { hostBytes, containerBytes }: { readonly hostBytes: number; readonly containerBytes: number },
   diskDir?: string,
@@ -62,15 +62,15 @@ export function memoryFlags(
 
 /** Waits until a store member may start. @returns its arguments, or undefined if the signal aborted first */
 async function memberArgs(
-  topology: Topology,
+  controlPlane: ControlPlane,
   spec: ProcessSpec,
   context: CommandContext,
 ): Promise<readonly string[] | undefined> {
-  refuseInterruptedRestore(topology);
+  refuseInterruptedRestore(controlPlane);
   const { signal } = context;
   const onWait = (): void => context.print(`${spec.name} has no data, but the cluster exists; waiting to be replaced`);
   try {
-    return await prepareMember(spec, new StoreRecord(topology), {
+    return await prepareMember(spec, new StoreRecord(controlPlane), {
       signal,
       onWait,
     });
@@ -85,28 +85,28 @@ async function memberArgs(
  * are added to its own.
  */
 export async function runComponent(
-  topology: Topology,
+  controlPlane: ControlPlane,
   spec: ProcessSpec,
   flags: readonly string[],
   context: CommandContext,
 ): Promise<number> {
-  const proxy = proxyBeside(topology, spec);
+  const proxy = proxyBeside(controlPlane, spec);
   const values = [...spec.args, ...(proxy?.args ?? [])].map((each) => each.slice(each.indexOf('=') + 1));
-  const needed = values.filter((each) => each.startsWith(`${topology.pki}/`));
-  const healthFlags = await prepareHealthCheck(topology, spec);
+  const needed = values.filter((each) => each.startsWith(`${controlPlane.pki}/`));
+  const healthFlags = await prepareHealthCheck(controlPlane, spec);
   if (!(await waitForFiles(needed, context))) return 0;
   const given = [
     ...spec.args,
     ...healthFlags,
     ...memoryFlags(
-      topology,
+      controlPlane,
       { ...spec, args: [...spec.args, ...flags] },
       { hostBytes: totalmem(), containerBytes: memoryLimitBytes() },
       diskBackedDir('/tmp'),
     ),
     ...flags,
   ];
-  const args = spec.role === 'kv' ? await memberArgs(topology, { ...spec, args: given }, context) : given;
+  const args = spec.role === 'kv' ? await memberArgs(controlPlane, { ...spec, args: given }, context) : given;
   if (args === undefined) return 0;
   const command = await componentCommand(context.print);
   if (spec.role === 'kubelet') return await runKubelet({ ...spec, args }, command, context);

@@ -11,7 +11,7 @@ import { openNodeHost } from '../../nodes/open-node-host.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { describeCompose, nodeNames, type ComposeNodes } from '../../spec/compose-cluster.ts';
 import { files } from '../../spec/data-dir-layout.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
 import type { StoreStatus } from '../../store/store-status.ts';
 import { unsupported, type Backend } from '../backend.ts';
@@ -36,20 +36,20 @@ export function readComposeIpFamily(dir: string): IpFamilyMode | undefined {
 
 /** Rows for a Compose cluster. Only the container engine has PIDs and restart counts, so the state comes from health checks. */
 async function composeRows(
-  topology: Topology,
+  controlPlane: ControlPlane,
   members: readonly StoreStatus[],
   probe: HealthProbe,
 ): Promise<readonly (readonly string[])[]> {
   const [nodes, healthy] = await Promise.all([
     probe.nodeStates(),
-    Promise.all(topology.processes.map(async (each) => await probe.isHealthy(each))),
+    Promise.all(controlPlane.processes.map(async (each) => await probe.isHealthy(each))),
   ]);
   // A node's state stays `unknown` if the API server is unreachable.
   const states = new Map(nodeNames.map((name) => [name, 'unknown']));
   for (const { name, state } of nodes) states.set(name, state);
   return [
     ['NAME', 'ROLE', 'STATE', 'STORE'],
-    ...topology.processes.map(({ name, role }, i) => {
+    ...controlPlane.processes.map(({ name, role }, i) => {
       const store = storeColumn(members, name);
       // A member without quorum fails its health check but still answers status requests, so it counts as running.
       return [name, role, healthy[i] === true || store !== '' ? 'running' : 'unavailable', store];
@@ -61,7 +61,7 @@ async function composeRows(
 export function composeBackend(nodes: ComposeNodes, context: CommandContext): Backend {
   const { dataDir, print, remark, env } = context;
   // A placeholder address is enough: it only affects component flags, and commands do not start the components.
-  const topology = describeCompose({
+  const controlPlane = describeCompose({
     dataDir,
     nodes,
     address: '192.0.2.1',
@@ -70,14 +70,14 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
   });
   const instead = (advice: string) => unsupported(`this cluster is managed by Docker Compose: ${advice}`);
   const access = {
-    topology: async () => await Promise.resolve(topology),
+    controlPlane: async () => await Promise.resolve(controlPlane),
     requireRunning: async () => await Promise.resolve(),
     dashboardUrl: async () => await readFile(DASHBOARD_FILE, 'utf8').catch(() => undefined),
     stopped: () => ({ advice: 'run `(umask 077; docker compose run --rm -T backup > FILE)`' }),
   };
   const imageStores = async () => {
     // Process nodes refuse, and explain why.
-    if (nodes === 'processes') await openNodeHost(topology.nodes, context).imageStores();
+    if (nodes === 'processes') await openNodeHost(controlPlane.nodes, context).imageStores();
     // The default nodes are always included, so that a stopped node, which has no socket, is reported.
     const names = new Set([...nodeNames, ...(await listImageSockets(SOCKET_DIR))]);
     return Array.from(names, (name) => socketImages(SOCKET_DIR, name));
@@ -86,21 +86,21 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
     ...commonMethods(access, context),
     ...imageMethods(imageStores, context),
     async status({ fails }) {
-      await using probe = await HealthProbe.open(topology);
-      const [survey, memoryUse] = await Promise.all([probe.store.survey(), readMemoryUse(topology, probe)]);
-      const rows = await composeRows(topology, survey.statuses, probe);
+      await using probe = await HealthProbe.open(controlPlane);
+      const [survey, memoryUse] = await Promise.all([probe.store.survey(), readMemoryUse(controlPlane, probe)]);
+      const rows = await composeRows(controlPlane, survey.statuses, probe);
       for (const line of formatTable(rows)) print(line);
       const faults = [
         (await describeFullDisk(dataDir)) ?? [],
-        storeAdvice(topology, { ...survey, members: undefined }, context),
+        storeAdvice(controlPlane, { ...survey, members: undefined }, context),
         // The table shows an API server that does not answer.
         describeConditions(await probe.listNodes().catch(() => [])),
       ].flat();
       for (const text of faults) remark(text);
       if (memoryUse !== undefined) remark(describeMemoryUse(memoryUse));
-      for (const text of await describeIngress(topology, probe)) remark(text);
+      for (const text of await describeIngress(controlPlane, probe)) remark(text);
       remark('scheduled backups are off under Compose; see docs/guides/backup.md for a cron entry');
-      remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
+      remark(`earliest certificate expiry: ${await earliestExpiry(controlPlane.pki, dataDir)}`);
       const isSound =
         rows.slice(1).every((row) => row[2] === 'running') && faults.length === 0 && memoryUse?.state !== 'full';
       return fails && !isSound ? 1 : 0;

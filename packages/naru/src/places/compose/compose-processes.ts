@@ -1,12 +1,13 @@
 /** The dashboard's view of the Compose services. It has no access to the container engine, so it infers their states. */
 import { Resolver } from 'node:dns/promises';
 import { cachedLookup } from '@naru/component';
-import type { ControlPlane, ProcessAction, ProcessState, ProcessView } from '@naru/dashboard';
+import type { ProcessAction, ProcessState, ProcessView } from '@naru/dashboard';
 import { acceptsConnections, type HealthProbe } from '../../health/health-probe.ts';
 import { nodeNames } from '../../spec/compose-cluster.ts';
 import { KUBELET_PORT } from '../../spec/ports.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
+import type { HostOptions } from '../../supervisor/services/dashboard/host-dashboard.ts';
 import { actionsIn } from '../../supervisor/services/dashboard/supervised-processes.ts';
 
 /** Each service is checked at most this often. */
@@ -21,7 +22,7 @@ function commandOf(action: ProcessAction, { name, state }: Pick<ProcessView, 'na
   return `docker compose ${verbs[action]} ${name}`;
 }
 
-function servicesOf({ processes, options, apiserverPort }: Topology, probe: HealthProbe): readonly Service[] {
+function servicesOf({ processes, options, apiserverPort }: ControlPlane, probe: HealthProbe): readonly Service[] {
   const lookup = cachedLookup();
   const resolver = new Resolver({ timeout: DNS_TIMEOUT_MS, tries: 1 });
   const hasOwnNetworks = options.runtime !== 'process';
@@ -63,8 +64,8 @@ function servicesOf({ processes, options, apiserverPort }: Topology, probe: Heal
 }
 
 /** Returns the latest results at once, and refreshes them in the background, so that a silent service delays no other. */
-export function composeProcesses(topology: Topology, probe: HealthProbe): ControlPlane['processes'] {
-  const services = servicesOf(topology, probe).map((service) => ({
+export function composeProcesses(controlPlane: ControlPlane, probe: HealthProbe): HostOptions['processes'] {
+  const services = servicesOf(controlPlane, probe).map((service) => ({
     service,
     latest: undefined as Checked | undefined,
     dueAt: 0,

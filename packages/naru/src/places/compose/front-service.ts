@@ -12,7 +12,7 @@ import { nodeNames, publishedNodePorts } from '../../spec/compose-cluster.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import type { StoreObserver } from '../../store/observer/store-observer.ts';
 import { composeCommands, describeDegraded } from '../../store/store-advice.ts';
 import { StoreKeeper } from '../../store/store-keeper.ts';
@@ -37,7 +37,7 @@ const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
 export function forwardedPorts({
   options,
   apiserverPort,
-}: Topology): readonly { readonly port: number; readonly hosts: readonly string[]; readonly family?: 6 }[] {
+}: ControlPlane): readonly { readonly port: number; readonly hosts: readonly string[]; readonly family?: 6 }[] {
   if (options.runtime === 'process') return [];
   const { first, last } = publishedNodePorts;
   const proxies = { hosts: ['kube-proxy', ...nodeNames], ...(options.ipFamily === 'ipv6' && { family: 6 as const }) };
@@ -50,9 +50,9 @@ export function forwardedPorts({
 }
 
 /** The services' processes, including the kube-proxy sidecars. */
-function allProcesses(topology: Topology): readonly ProcessSpec[] {
-  return topology.processes.flatMap((spec) => {
-    const proxy = proxyBeside(topology, spec);
+function allProcesses(controlPlane: ControlPlane): readonly ProcessSpec[] {
+  return controlPlane.processes.flatMap((spec) => {
+    const proxy = proxyBeside(controlPlane, spec);
     if (proxy === undefined) return [spec];
     const url = new URL('/readyz', proxy.healthUrl);
     url.hostname = spec.name;
@@ -60,7 +60,7 @@ function allProcesses(topology: Topology): readonly ProcessSpec[] {
   });
 }
 
-function banner({ apiserverPort, publishedIngressPorts, options }: Topology, env: NodeJS.ProcessEnv): string {
+function banner({ apiserverPort, publishedIngressPorts, options }: ControlPlane, env: NodeJS.ProcessEnv): string {
   const ingress = ` -f examples/ingress.yaml
   curl -H 'host: hello.example' http://127.0.0.1:${publishedIngressPorts?.http}/`;
   const api = env['NARU_API_PORT'] ?? apiserverPort;
@@ -80,19 +80,19 @@ This host cannot reach a Service's EXTERNAL-IP. Use its NodePort on 127.0.0.1, o
 
 /** The engine publishes a port from the container's own address, so the dashboard cannot listen on the container's loopback. */
 async function serveDashboard(
-  topology: Topology,
+  controlPlane: ControlPlane,
   { observer, probe }: { readonly observer: StoreObserver; readonly probe: HealthProbe },
   { env, print }: CommandContext,
 ): Promise<AsyncDisposable> {
-  const { portBase } = topology.options;
+  const { portBase } = controlPlane.options;
   const port = portBase + portOffsets.dashboard;
-  const dashboard = await hostDashboard(topology, {
+  const dashboard = await hostDashboard(controlPlane, {
     observer,
-    processes: composeProcesses(topology, probe),
+    processes: composeProcesses(controlPlane, probe),
     probe,
     listen: { host: ANY_ADDRESS, port },
     publishedPort: Number(env['NARU_DASHBOARD_PORT'] ?? port),
-    ingressPort: topology.publishedIngressPorts?.http ?? portBase + portOffsets.ingressHttp,
+    ingressPort: controlPlane.publishedIngressPorts?.http ?? portBase + portOffsets.ingressHttp,
     exampleFile: EXAMPLE_FILE,
   });
   await writeFile(DASHBOARD_FILE, dashboard.url, { mode: 0o600 });
@@ -100,26 +100,26 @@ async function serveDashboard(
   return dashboard;
 }
 
-export async function runFront(topology: Topology, context: CommandContext): Promise<number> {
+export async function runFront(controlPlane: ControlPlane, context: CommandContext): Promise<number> {
   await declareHealthCheck(`http://${HEALTH_ADDRESS}/readyz`);
   // A restarted container still has the URL of its last run.
   await rm(DASHBOARD_FILE, { force: true });
   await using balancers = new AsyncDisposableStack();
   const lookup = cachedLookup();
-  for (const { port, ...backends } of forwardedPorts(topology))
+  for (const { port, ...backends } of forwardedPorts(controlPlane))
     await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, ...backends, port, lookup })).start();
   // admin.pem is the last file that the `pki` service writes. An existing volume may have it, and still lack the dashboard's identity.
-  const needed = [files.adminPem, files.dashboardKubeconfig].map((each) => join(topology.pki, each));
+  const needed = [files.adminPem, files.dashboardKubeconfig].map((each) => join(controlPlane.pki, each));
   if (!(await waitForFiles(needed, context))) return 0;
-  await using probe = await HealthProbe.open(topology);
+  await using probe = await HealthProbe.open(controlPlane);
   await using _monitoring = await MonitoringServer.start({
-    machine: { ...monitoredControlPlane(topology), backupIntervalMs: 0 },
+    machine: { ...monitoredControlPlane(controlPlane), backupIntervalMs: 0 },
     logger: createLogger({ name: 'naru', level: 'warn' }),
   });
-  const { members } = topology;
+  const { members } = controlPlane;
   await using keeper = new StoreKeeper({
     members,
-    record: new StoreRecord(topology),
+    record: new StoreRecord(controlPlane),
     admin: probe.store,
     commands: composeCommands,
     print: context.print,
@@ -130,15 +130,18 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
   const onDegraded = (down: readonly string[]): void =>
     context.print(describeDegraded(down, members.length, composeCommands));
   await using removal = new AsyncDisposableStack();
-  return await followCluster(topology, context, {
-    waitFor: { processes: allProcesses(topology), nodes: nodeNames.length, onDegraded },
+  return await followCluster(controlPlane, context, {
+    waitFor: { processes: allProcesses(controlPlane), nodes: nodeNames.length, onDegraded },
     healthAddress: HEALTH_ADDRESS,
-    whenReady: [banner(topology, context.env), ...networkPluginNotice(topology)].join('\n\n'),
+    whenReady: [banner(controlPlane, context.env), ...networkPluginNotice(controlPlane)].join('\n\n'),
     async onObserver(observer) {
-      removal.use(await removeDisabledAddons(topology, context.print));
-      for (const warning of [await memoryWarning(topology, probe), await refusedWorkloadsWarning(topology, context)])
+      removal.use(await removeDisabledAddons(controlPlane, context.print));
+      for (const warning of [
+        await memoryWarning(controlPlane, probe),
+        await refusedWorkloadsWarning(controlPlane, context),
+      ])
         if (warning !== undefined) context.print(warning);
-      return await serveDashboard(topology, { observer, probe }, context);
+      return await serveDashboard(controlPlane, { observer, probe }, context);
     },
   });
 }

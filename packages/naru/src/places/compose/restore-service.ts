@@ -9,7 +9,7 @@ import { takePlainBackup } from '../../backups/plain-backup.ts';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { acceptsConnections } from '../../health/health-probe.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
 import { withTemporaryFile } from '../../store/take-backup.ts';
 import type { BackupRequest, RestoreRequest } from '../backend.ts';
@@ -23,17 +23,17 @@ function pathsOf(member: { readonly name: string }): MemberPaths {
 
 /** Writes a backup of the running or stopped cluster to stdout. */
 export async function runBackup(
-  topology: Topology,
+  controlPlane: ControlPlane,
   { isFull, forEtcd }: BackupRequest,
   context: CommandContext,
 ): Promise<number> {
-  const stopped = { dataDirs: topology.members.map(volumeOf) };
-  await (isFull ? takeFullBackup : takePlainBackup)({ topology, file: undefined, stopped, forEtcd }, context);
+  const stopped = { dataDirs: controlPlane.members.map(volumeOf) };
+  await (isFull ? takeFullBackup : takePlainBackup)({ controlPlane, file: undefined, stopped, forEtcd }, context);
   return 0;
 }
 
 /** @throws RefusedError if the volume has another cluster's keys */
-async function checkKeys({ pki }: Topology, { keys }: Configuration): Promise<void> {
+async function checkKeys({ pki }: ControlPlane, { keys }: Configuration): Promise<void> {
   const differing = differingKeys(await readKeys(pki), keys);
   if (differing.length > 0)
     throw otherClusterError(
@@ -45,22 +45,22 @@ async function checkKeys({ pki }: Topology, { keys }: Configuration): Promise<vo
 
 /** Restores the backup on stdin. */
 export async function runRestore(
-  topology: Topology,
+  controlPlane: ControlPlane,
   { disableAuth }: Pick<RestoreRequest, 'disableAuth'>,
   context: CommandContext,
 ): Promise<number> {
   const flags = [`--disable-auth=${disableAuth}`];
-  for (const { name, clientUrl } of topology.members)
+  for (const { name, clientUrl } of controlPlane.members)
     if (await acceptsConnections({ host: name, port: Number(new URL(clientUrl).port) }))
       throw new RefusedError(`${name} is running; stop the cluster with \`docker compose down\` first`);
   const kept = await withTemporaryFile(context, async (snapshot) => {
     const input = `${snapshot}.input`;
     await pipeline(context.stdin(), createWriteStream(input, { mode: 0o600 }));
-    if (!(await isArchive(input))) return await restoreMembers({ file: input, topology, pathsOf, flags }, context);
+    if (!(await isArchive(input))) return await restoreMembers({ file: input, controlPlane, pathsOf, flags }, context);
     const backup = await readArchive(input, snapshot);
-    await checkKeys(topology, backup);
-    const finish = async (): Promise<void> => await installKeys(topology.pki, backup.keys);
-    const suffix = await restoreMembers({ file: snapshot, topology, pathsOf, flags, finish }, context);
+    await checkKeys(controlPlane, backup);
+    const finish = async (): Promise<void> => await installKeys(controlPlane.pki, backup.keys);
+    const suffix = await restoreMembers({ file: snapshot, controlPlane, pathsOf, flags, finish }, context);
     if (backup.volumes !== undefined) context.remark("warning: the backup's volumes were not restored");
     if (backup.options !== undefined)
       context.remark(

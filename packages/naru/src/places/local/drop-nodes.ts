@@ -6,11 +6,11 @@ import type { CommandContext } from '../../base/terminal.ts';
 import { openNodeHost } from '../../nodes/open-node-host.ts';
 import { primaryOf } from '../../spec/container-network.ts';
 import { flagValue, registeredNodes } from '../../spec/process-spec.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { readNodeRemovals, saveNodeRemovals, type NodeRemoval } from '../../state/node-removals.ts';
 import { stopLeftovers } from '../../supervisor/supervise.ts';
 
-function droppedNodes(before: Topology, now: Topology): readonly NodeRemoval[] {
+function droppedNodes(before: ControlPlane, now: ControlPlane): readonly NodeRemoval[] {
   const kept = new Set(now.processes.flatMap(registeredNodes));
   return before.processes.flatMap((spec) =>
     registeredNodes(spec)
@@ -20,7 +20,11 @@ function droppedNodes(before: Topology, now: Topology): readonly NodeRemoval[] {
 }
 
 /** Pods outlive a killed supervisor, and with the new options nothing would ever stop those of a dropped node, or remove its network. */
-export async function stopDroppedNodes(before: Topology, now: Topology, context: CommandContext): Promise<void> {
+export async function stopDroppedNodes(
+  before: ControlPlane,
+  now: ControlPlane,
+  context: CommandContext,
+): Promise<void> {
   if (droppedNodes(before, now).length === 0) return;
   const errors = (await stopLeftovers(before, undefined, context)) ?? [];
   if (errors.length > 0)
@@ -31,7 +35,7 @@ export async function stopDroppedNodes(before: Topology, now: Topology, context:
 }
 
 /** Call it before the options are saved, since they are the only other record of the dropped nodes. */
-export async function recordDroppedNodes(before: Topology, now: Topology): Promise<void> {
+export async function recordDroppedNodes(before: ControlPlane, now: ControlPlane): Promise<void> {
   const { dataDir } = now.options;
   const dropped = droppedNodes(before, now);
   if (dropped.length > 0) {

@@ -241,10 +241,10 @@ async function enterControlPlane(
 
 /** The options of a machine that the request joins to its own cluster again; undefined if it is a member, or of another cluster. */
 async function formerOptions(
-  { server, controlPlane, caHash }: JoinRequest,
+  { server, forControlPlane, caHash }: JoinRequest,
   dataDir: string,
 ): Promise<ClusterOptions | undefined> {
-  if (server === undefined || !controlPlane || (await trustsCa(dataDir, caHash)) !== true) return undefined;
+  if (server === undefined || !forControlPlane || (await trustsCa(dataDir, caHash)) !== true) return undefined;
   const options = await lastGoodOptions(dataDir);
   return options !== undefined && (await isFormerMember(options, server)) ? options : undefined;
 }
@@ -254,11 +254,11 @@ const startFlags = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
 
 /** Whether the request names the cluster and the machine that the data directory already has. */
 async function isSameJoin(request: JoinRequest, { dataDir, machine }: ClusterOptions): Promise<boolean> {
-  const { caHash, controlPlane, nodeName, chosen } = request;
+  const { caHash, forControlPlane, nodeName, chosen } = request;
   const isSameMachine =
     (nodeName?.toLowerCase() ?? machine?.name) === machine?.name &&
     (chosen.nodeIp ?? machine?.address) === machine?.address;
-  return controlPlane && isSameMachine && (await trustsCa(dataDir, caHash)) === true;
+  return forControlPlane && isSameMachine && (await trustsCa(dataDir, caHash)) === true;
 }
 
 /** @throws UsageError unless the command starts a control-plane machine that has joined, or repeats its join */
@@ -279,11 +279,11 @@ export async function joinMachine(request: JoinRequest, context: CommandContext)
   const { dataDir } = context;
   const before = await readJoinOptions(dataDir);
   const isFirst = !existsSync(join(dataDir, files.cluster));
-  if (request.controlPlane && before !== undefined)
+  if (request.forControlPlane && before !== undefined)
     throw new UsageError(
       `--control-plane: ${dataDir} holds a worker. To change its role, delete it with \`naru reset\`, which keeps its volumes`,
     );
-  if (isFirst && !request.controlPlane) return await joinAsNode(request, before, context);
+  if (isFirst && !request.forControlPlane) return await joinAsNode(request, before, context);
   const former = isFirst ? undefined : await formerOptions(request, dataDir);
   await (isFirst || former !== undefined
     ? enterControlPlane(request, former, context)

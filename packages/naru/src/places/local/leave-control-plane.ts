@@ -19,9 +19,9 @@ export async function leaveControlPlane(dataDir: string, { print, remark, signal
   const { name, address } = options.machines.self;
   try {
     if (!(await new ControlClient(dataDir).isRunning())) throw new Error('it is not running');
-    const topology = describeCluster(options);
-    await using client = await adminClient(dataDir, topology.server);
-    await using probe = await HealthProbe.open(topology);
+    const controlPlane = describeCluster(options);
+    await using client = await adminClient(dataDir, controlPlane.server);
+    await using probe = await HealthProbe.open(controlPlane);
     const registry = new MachineRegistry(client);
     if ((await registry.read())?.some((each) => each.address === address) !== true) return;
     const admin = options.etcd === undefined ? probe.store : undefined;

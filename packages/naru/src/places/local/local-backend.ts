@@ -4,7 +4,7 @@ import { NotRunningError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { openNodeHost } from '../../nodes/open-node-host.ts';
 import { describeJoinedNode } from '../../spec/joined-node.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { kindOf, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
 import { memberDataDirs } from '../../store/member-launch.ts';
 import { printSize } from '../../store/take-backup.ts';
@@ -29,19 +29,19 @@ const pastTense = { kill: 'killed', pause: 'paused', resume: 'resumed', restart:
 export function localBackend(context: CommandContext): Backend {
   const { dataDir, print } = context;
   const supervisor = new ControlClient(dataDir);
-  const topology = async (): Promise<Topology> => await savedCluster(dataDir);
+  const controlPlane = async (): Promise<ControlPlane> => await savedCluster(dataDir);
   const access = {
-    topology,
+    controlPlane,
     requireRunning: async () => await supervisor.status(),
     dashboardUrl: async () => (await supervisor.status()).dashboardUrl,
-    stopped: (cluster: Topology) =>
+    stopped: (cluster: ControlPlane) =>
       cluster.store.kind === 'etcd'
         ? { advice: 'etcd must be running for a backup' }
         : { dataDirs: memberDataDirs(cluster.processes) },
   };
   const imageStores = async () => {
     const joined = await readJoinOptions(dataDir);
-    const { nodes } = joined ? describeJoinedNode(joined) : await topology();
+    const { nodes } = joined ? describeJoinedNode(joined) : await controlPlane();
     return await openNodeHost(nodes, context).imageStores();
   };
   return {
@@ -57,12 +57,12 @@ export function localBackend(context: CommandContext): Backend {
     status: async ({ fails }) => ((await status(context)) || !fails ? 0 : 1),
     logs: async (name, options) => await logs(name, options, context),
     async rotateBackups() {
-      const cluster = await topology();
+      const cluster = await controlPlane();
       if (kindOf(dataDir) === undefined) throw new NotRunningError(`no cluster found in ${dataDir}`);
       await printSize(await rotateBackups(cluster, context), context);
     },
     restore: async (request) => await restore(request, context),
-    createToken: async (request) => await createToken(ownCluster(await topology()), request, context),
+    createToken: async (request) => await createToken(ownCluster(await controlPlane()), request, context),
     async control(action, name) {
       const names = await supervisor.act(action, name);
       print(names.length === 0 ? 'nothing to do' : `${pastTense[action]} ${names.join(', ')}`);

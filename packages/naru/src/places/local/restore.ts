@@ -20,7 +20,7 @@ import {
 import { machinesToAsk, type StoreMark } from '../../spec/agreement.ts';
 import type { Machine } from '../../spec/machines.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../../spec/topology.ts';
 import { readAgreement } from '../../state/agreement-file.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { forgetMachines, savedCluster, saveOptions } from '../../state/saved-options.ts';
@@ -40,7 +40,7 @@ function pathsOf(member: ProcessSpec): MemberPaths {
 interface Restore {
   readonly snapshot: string;
   /** The cluster before the restore. */
-  readonly before: Topology;
+  readonly before: ControlPlane;
   /** Undefined for a plain snapshot. */
   readonly backup: Configuration | undefined;
   readonly request: RestoreRequest;
@@ -68,8 +68,8 @@ async function mustLeavePool(
   return pool !== undefined && plan?.formerAddress !== undefined && (force || (await isPoolInUse(pool, services)));
 }
 
-function describeClaims({ volumes }: SnapshotContents, topology: Topology): readonly string[] {
-  const { lost, elsewhere } = claimsWithoutData(volumes, topology);
+function describeClaims({ volumes }: SnapshotContents, controlPlane: ControlPlane): readonly string[] {
+  const { lost, elsewhere } = claimsWithoutData(volumes, controlPlane);
   return [
     ...describeLostClaims(lost),
     ...(elsewhere.length === 0 ? [] : ['these claims have their data only on nodes that are not on this machine:']),
@@ -78,7 +78,7 @@ function describeClaims({ volumes }: SnapshotContents, topology: Topology): read
 }
 
 /** The machine whose name this one has taken over cannot join it. */
-function describeFormer(former: readonly Machine[], { options }: Topology): readonly string[] {
+function describeFormer(former: readonly Machine[], { options }: ControlPlane): readonly string[] {
   const [replaced = [], others = []] = [true, false].map((isSame) =>
     former.filter(({ name }) => (name === options.machine?.name) === isSame),
   );
@@ -109,16 +109,16 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
   checkVolumeTargets(backup?.volumes ?? [], options, { needsDisk: adoptsOptions });
   const former = await formerMachines(restoring);
   // The restored store has members on this machine only.
-  const topology = describeCluster({ ...options, machines: undefined, etcd: keepsEtcd ? etcd : undefined });
+  const controlPlane = describeCluster({ ...options, machines: undefined, etcd: keepsEtcd ? etcd : undefined });
   const prepare = await claimDataDir(dataDir, 'cluster');
   const notes = [...(plan?.notes ?? [])];
   const finish = async (store?: StoreMark): Promise<void> => {
     await plan?.install();
     if (adoptsOptions) await createDiskVolumes(options);
-    if (topology.nodes.kind === 'host') await adoptVolumes(dataDir, 'node-1');
+    if (controlPlane.nodes.kind === 'host') await adoptVolumes(dataDir, 'node-1');
     if (backup?.volumes !== undefined) await restoreVolumes(request.file, options, context);
-    const contents = await inspectSnapshot(snapshot, topology);
-    notes.push(...describeClaims(contents, topology));
+    const contents = await inspectSnapshot(snapshot, controlPlane);
+    notes.push(...describeClaims(contents, controlPlane));
     const leavesPool = await mustLeavePool(plan, contents, request);
     if (leavesPool)
       notes.push(
@@ -128,7 +128,7 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
     await recordSupersession(dataDir, store, former);
     await forgetMachines(dataDir);
     if (adoptsOptions || etcd !== undefined)
-      await saveOptions({ ...topology.options, ...(leavesPool && { loadBalancerPool: undefined }) });
+      await saveOptions({ ...controlPlane.options, ...(leavesPool && { loadBalancerPool: undefined }) });
   };
   const retired = memberDataDirs(before.processes);
   const hadData = retired.some((each) => existsSync(each));
@@ -142,14 +142,14 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
   } else {
     const flags = [`--disable-auth=${request.disableAuth}`];
     const suffix = await restoreMembers(
-      { file: snapshot, topology, pathsOf, flags, retired, prepare, finish },
+      { file: snapshot, controlPlane, pathsOf, flags, retired, prepare, finish },
       context,
     );
     const kept = hadData ? `; the previous data is in ${join(dataDir, `kv-*.${suffix}`)}` : '';
     context.print(`restored${kept}. Start the cluster with \`${commandLine('up', context)}\`.`);
     if (etcd !== undefined) context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
   }
-  for (const note of [...notes, ...describeFormer(former, topology)]) context.remark(note);
+  for (const note of [...notes, ...describeFormer(former, controlPlane)]) context.remark(note);
 }
 
 export async function restore(request: RestoreRequest, context: CommandContext): Promise<void> {

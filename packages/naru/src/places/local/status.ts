@@ -20,7 +20,7 @@ import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { files, startCommands } from '../../spec/data-dir-layout.ts';
 import { describeJoinedNode, type JoinedNode } from '../../spec/joined-node.ts';
 import { backupSettings } from '../../spec/options.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
 import { readNodeRemovals } from '../../state/node-removals.ts';
 import { kindOf, lastGoodOptions, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
@@ -43,7 +43,7 @@ const ANSWER_WAIT_MS = 20_000;
 
 async function supervisedRows(
   processes: readonly ProcessStatus[],
-  topology: Topology | undefined,
+  controlPlane: ControlPlane | undefined,
   members: readonly StoreStatus[],
 ): Promise<readonly (readonly string[])[]> {
   const row = async ({ name, role, pid, state, restarts }: ProcessStatus): Promise<readonly string[]> => {
@@ -56,14 +56,14 @@ async function supervisedRows(
     return [name, role, String(pid ?? '-'), state, String(restarts), mib, storeColumn(members, name)];
   };
   const isLocal = (name: string): boolean => processes.some((each) => each.name === name);
-  const all = topology === undefined ? [] : storeMembersOf(topology);
+  const all = controlPlane === undefined ? [] : storeMembersOf(controlPlane);
   const external = all
     .filter(({ name }) => !isLocal(name))
     .map(({ name }) => {
       const store = storeColumn(members, name);
       return [
         name,
-        topology?.etcd === undefined ? 'kv' : 'etcd',
+        controlPlane?.etcd === undefined ? 'kv' : 'etcd',
         '-',
         store === '' ? 'unavailable' : 'running',
         '-',
@@ -124,37 +124,37 @@ export async function status(context: CommandContext): Promise<boolean> {
   const joined = await readJoinOptions(dataDir);
   const { processes, agreement, ready } = await askSupervisor(context);
   // A joined node has no store.
-  const topology = joined ? undefined : await savedCluster(dataDir);
-  await using probe = topology && (await HealthProbe.open(topology));
+  const controlPlane = joined ? undefined : await savedCluster(dataDir);
+  await using probe = controlPlane && (await HealthProbe.open(controlPlane));
   // The membership needs a quorum, which only a control plane of several machines reports on.
-  const asksMembers = topology?.options.machines !== undefined && topology.etcd === undefined;
+  const asksMembers = controlPlane?.options.machines !== undefined && controlPlane.etcd === undefined;
   const state = asksMembers ? await probe?.store.state() : undefined;
   const survey = state ?? (await probe?.store.survey()) ?? { statuses: [] };
   const { statuses } = survey;
-  const rows = await supervisedRows(processes, topology, statuses);
+  const rows = await supervisedRows(processes, controlPlane, statuses);
   for (const line of formatTable(rows)) print(line);
   const causes = await describeCauses(context);
   for (const line of causes) remark(line);
   const isSound = ready && rows.slice(1).every((row) => row[3] === 'running') && causes.every(isOomNotice);
-  const machine = joined ? describeJoinedNode(joined) : topology;
+  const machine = joined ? describeJoinedNode(joined) : controlPlane;
   for (const line of machine ? await describeOverlaps(machine.nodes) : []) remark(line);
   if (joined) return (await reportJoinedNode(describeJoinedNode(joined), context)) && isSound;
-  if (topology === undefined || probe === undefined) return isSound;
+  if (controlPlane === undefined || probe === undefined) return isSound;
   // Without a leader, every API server fails for that reason.
   const hasLeader = leaderOf(statuses) !== undefined;
   const [unready, ofNodes, volumes, memoryUse] = await Promise.all([
-    hasLeader ? describeUnreadyServers(topology, processes) : [],
-    hasLeader ? describeNodes(topology, probe) : [],
+    hasLeader ? describeUnreadyServers(controlPlane, processes) : [],
+    hasLeader ? describeNodes(controlPlane, probe) : [],
     // A failure of the API is reported with the nodes.
     hasLeader ? probe.listVolumes().catch(() => []) : [],
-    readMemoryUse(topology, probe),
+    readMemoryUse(controlPlane, probe),
   ]);
   const faults = [
-    ...(await describeLostAddress(topology.options.machine?.address ?? topology.options.listen, context)),
-    ...storeAdvice(topology, { ...survey, members: state?.members }, context),
+    ...(await describeLostAddress(controlPlane.options.machine?.address ?? controlPlane.options.listen, context)),
+    ...storeAdvice(controlPlane, { ...survey, members: state?.members }, context),
     ...unready.filter((line) => !causes.some((each) => each.startsWith(line))),
     ...ofNodes,
-    ...describeLostClaims(claimsWithoutData(volumes, topology).lost),
+    ...describeLostClaims(claimsWithoutData(volumes, controlPlane).lost),
   ];
   for (const line of faults) remark(line);
   if (memoryUse !== undefined) remark(describeMemoryUse(memoryUse));
@@ -163,15 +163,15 @@ export async function status(context: CommandContext): Promise<boolean> {
   const disagree = findings.some(({ isDisagreement }) => isDisagreement);
   const survival = disagree
     ? ["the control plane's machines disagree"]
-    : await describeSurvival(topology, probe, { state, silent });
+    : await describeSurvival(controlPlane, probe, { state, silent });
   const unsaid = findings.filter(({ text }) => !processes.some(({ reason }) => reason?.includes(text)));
   for (const text of [...unsaid.map((each) => `warning: ${each.text}`), ...survival])
     remark(withCommands(text, context));
   for (const text of hasLeader ? await policyWarnings(probe) : []) remark(text);
-  for (const text of await describeIngress(topology, probe)) remark(text);
-  const [backups, schedule] = [await readBackupRecord(dataDir), backupSettings(topology.options)];
+  for (const text of await describeIngress(controlPlane, probe)) remark(text);
+  const [backups, schedule] = [await readBackupRecord(dataDir), backupSettings(controlPlane.options)];
   for (const text of describeBackups(backups, schedule, Date.now())) remark(text);
-  remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
+  remark(`earliest certificate expiry: ${await earliestExpiry(controlPlane.pki, dataDir)}`);
   const lacksServer = survival.some(isUnreadyMachine);
   const lacksBackup = schedule.intervalMs !== 0 && backups?.lastFailure !== undefined;
   const hasFault = faults.length > 0 || memoryUse?.state === 'full' || disagree || lacksServer || lacksBackup;

@@ -96,7 +96,7 @@ async function install(context: CommandContext, timeoutMs: number): Promise<numb
   }
   const start = { detach: true, adopt: false, timeoutMs, chosen: {}, hostRuntime: {} };
   return await (isNode
-    ? joinMachine({ ...start, controlPlane: false, rowOptions: {} }, own)
+    ? joinMachine({ ...start, forControlPlane: false, rowOptions: {} }, own)
     : up({ ...start, existing: true }, own));
 }
 

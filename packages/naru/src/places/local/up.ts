@@ -30,7 +30,7 @@ import { withCheckedPool } from '../../spec/load-balancer-pool.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { describeMemoryShortage } from '../../spec/memory-budget.ts';
-import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { describeCluster, type ControlPlane } from '../../spec/topology.ts';
 import { validateOptions, validatePlatform } from '../../spec/validate-options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { resolveOptions, saveOptions, withFixedRanges } from '../../state/saved-options.ts';
@@ -96,7 +96,7 @@ async function withHostRuntime(
  * @param launcher the words that run it in new namespaces, if it needs them
  */
 async function start(
-  topology: Topology,
+  controlPlane: ControlPlane,
   { detach, timeoutMs, whenReady }: UpRequest,
   launcher: readonly string[] | undefined,
   context: CommandContext,
@@ -106,12 +106,13 @@ async function start(
     if (whenReady !== undefined) flags.push(`--when-ready=${whenReady}`);
     return await runLaunched(launcher, [...startCommands.cluster, ...flags], context);
   }
-  const what = topology.options.compact === true ? 'a compact cluster' : `${topology.processes.length} processes`;
-  context.print(`starting ${what} (API server: ${topology.server})`);
-  if (!detach) return await superviseCluster(topology, { timeoutMs, whenReady }, context);
-  const status = await superviseInBackground(supervisedCluster(topology, timeoutMs, context), context, launcher);
+  const what =
+    controlPlane.options.compact === true ? 'a compact cluster' : `${controlPlane.processes.length} processes`;
+  context.print(`starting ${what} (API server: ${controlPlane.server})`);
+  if (!detach) return await superviseCluster(controlPlane, { timeoutMs, whenReady }, context);
+  const status = await superviseInBackground(supervisedCluster(controlPlane, timeoutMs, context), context, launcher);
   if (status === undefined) return 1;
-  printReady(topology, status, whenReady, context);
+  printReady(controlPlane, status, whenReady, context);
   for (const line of backgroundLines(context)) context.print(line);
   return 0;
 }
@@ -132,34 +133,34 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   if (lock === undefined)
     return await reportRunning('cluster', request, optionChanges(before ?? options, options), context);
 
-  const topology = describeCluster({
+  const controlPlane = describeCluster({
     ...(await withHostRuntime(options, request, context)),
     imageAdvice: imageAdvice(options, context),
   });
   // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
   if (options.ipFamily !== undefined)
     refuseMissing(`--ip-family ${options.ipFamily}`, missingForIpv6({ canEnable: options.launcher !== undefined }));
-  openNodeHost(topology.nodes, context).check();
-  await requireIngressProxy(topology);
+  openNodeHost(controlPlane.nodes, context).check();
+  await requireIngressProxy(controlPlane);
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   const needsNamespaces = isOutsideNamespaces(options, env);
   // New namespaces cannot adopt the pods that a killed supervisor has left.
   const errors = needsNamespaces && before !== undefined ? await stopNamespaces(undefined, context) : undefined;
   if (errors !== undefined) print(['stopped what was left over from a previous run', ...errors].join('\n  '));
-  const previous = before === undefined ? topology : describeCluster(before);
-  if (!needsNamespaces) await stopDroppedNodes(previous, topology, context);
+  const previous = before === undefined ? controlPlane : describeCluster(before);
+  if (!needsNamespaces) await stopDroppedNodes(previous, controlPlane, context);
   const takesOver = await isTakingOver(request, context);
-  const otherPorts = needsNamespaces ? fixedPorts(topology) : [];
+  const otherPorts = needsNamespaces ? fixedPorts(controlPlane) : [];
   const portBase = before === undefined ? options.portBase : undefined;
   const needs: Needs = { address: ['listen', options.listen], portBase, otherPorts };
-  if (!takesOver && !(await clearForStart(topology, needs, context))) return 1;
-  await checkStore(topology, context);
-  const shortage = describeMemoryShortage(topology.processes, memoryLimitBytes());
+  if (!takesOver && !(await clearForStart(controlPlane, needs, context))) return 1;
+  await checkStore(controlPlane, context);
+  const shortage = describeMemoryShortage(controlPlane.processes, memoryLimitBytes());
   if (shortage !== undefined) context.remark(shortage);
 
   await recordClaim();
   if (!existsSync(join(dataDir, files.adminPem))) print('generating certificates');
-  await ensureClusterPki({ ...pkiOptions(topology), print });
+  await ensureClusterPki({ ...pkiOptions(controlPlane), print });
   const check = async (): Promise<void> => {
     if (before === undefined || takesOver) return;
     const circumstances = {
@@ -167,21 +168,21 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
       isForced: request.force === true,
       isUnattended: request.adopt,
     };
-    const warnings = await checkAgreement(topology, circumstances);
+    const warnings = await checkAgreement(controlPlane, circumstances);
     // A supervisor in the foreground prints them itself.
     for (const text of request.detach ? warnings : []) context.remark(withCommands(`warning: ${text}`, context));
-    if (request.force !== true) await refuseUnreadableData(topology, before.extraConfig ?? [], context);
+    if (request.force !== true) await refuseUnreadableData(controlPlane, before.extraConfig ?? [], context);
   };
   const save = async (): Promise<void> => {
     const backupDir = options.backups?.dir;
     if (backupDir !== undefined && backupDir !== before?.backups?.dir) await markBackupDir(backupDir);
-    await recordDroppedNodes(previous, topology);
-    await saveOptions(topology.options);
+    await recordDroppedNodes(previous, controlPlane);
+    await saveOptions(controlPlane.options);
   };
-  await commitOptions(topology, { before, check, save }, context);
-  await openStoreRecord(topology);
-  const launcher = needsNamespaces ? await prepareLauncher(topology, env) : undefined;
+  await commitOptions(controlPlane, { before, check, save }, context);
+  await openStoreRecord(controlPlane);
+  const launcher = needsNamespaces ? await prepareLauncher(controlPlane, env) : undefined;
   // The supervisor is another process, and takes the lock itself.
   if (launcher !== undefined || request.detach) await lock[Symbol.asyncDispose]();
-  return await start(topology, request, launcher, context);
+  return await start(controlPlane, request, launcher, context);
 }

@@ -56,11 +56,14 @@ interface Upgrade {
 
 /** The store's voting members on all machines. */
 async function readVoters(dataDir: string): Promise<readonly Voter[]> {
-  const topology = await savedCluster(dataDir);
-  await using probe = await HealthProbe.open(topology);
+  const controlPlane = await savedCluster(dataDir);
+  await using probe = await HealthProbe.open(controlPlane);
   const { statuses, members } = await probe.store.state();
   if (members === undefined)
-    return storeMembersOf(topology).map(({ name }) => ({ name, isUp: statuses.some(({ member }) => member === name) }));
+    return storeMembersOf(controlPlane).map(({ name }) => ({
+      name,
+      isUp: statuses.some(({ member }) => member === name),
+    }));
   return members
     .filter(({ isLearner }) => !isLearner)
     .map(({ id, name }) => ({ name, isUp: statuses.some((each) => each.id === id && each.hasLeader) }));
@@ -203,7 +206,7 @@ export async function upgradeMachine(
     );
   // Reading the options here reports a damaged file while the old supervisor still runs.
   const joined = await readJoinOptions(dataDir);
-  const topology = joined ? undefined : await savedCluster(dataDir);
+  const controlPlane = joined ? undefined : await savedCluster(dataDir);
   const start = startCommands[kindOf(dataDir) ?? 'cluster'];
   const pid = before?.supervisorPid ?? (await findLeftovers(dataDir))[0]?.pid;
   if (pid === undefined)
@@ -220,7 +223,7 @@ export async function upgradeMachine(
     context,
   };
   if (before === undefined) await requireSuccession(upgrade, pid);
-  const members = topology?.members.map(({ name }) => name) ?? [];
+  const members = controlPlane?.members.map(({ name }) => name) ?? [];
   const unhealthy = before?.processes.filter(({ state }) => state !== 'running') ?? [];
   // The new version may repair a member that fails by itself, so the check before each restart decides about those.
   const isHeldDown = (name: string): boolean =>
@@ -250,10 +253,10 @@ export async function upgradeMachine(
   );
   await reapZombies(upgrade, [...(before?.processes ?? []), ...status.processes]);
   context.print(`all ${status.processes.length} processes run ${status.version}`);
-  await using probe = topology && (await HealthProbe.open(topology));
-  const warning = topology && probe && (await memoryWarning(topology, probe));
+  await using probe = controlPlane && (await HealthProbe.open(controlPlane));
+  const warning = controlPlane && probe && (await memoryWarning(controlPlane, probe));
   if (warning !== undefined) context.print(warning);
-  const refused = topology && (await refusedWorkloadsWarning(topology, context));
+  const refused = controlPlane && (await refusedWorkloadsWarning(controlPlane, context));
   if (refused !== undefined) context.print(`${refused}\nContainers that are already running continue until they exit.`);
   return 0;
 }

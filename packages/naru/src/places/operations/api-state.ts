@@ -1,15 +1,15 @@
 /** The API servers' part of `naru status`. */
 import { healthCheckFailure } from '../../health/health-probe.ts';
 import { metricsUrlOf } from '../../spec/process-spec.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import type { ProcessStatus } from '../../supervisor/processes/managed-process.ts';
 
 /** A line for each running API server that fails its own readiness check. On the shared port, another would answer for it. */
 export async function describeUnreadyServers(
-  topology: Topology,
+  controlPlane: ControlPlane,
   processes: readonly ProcessStatus[],
 ): Promise<readonly string[]> {
-  const lines = topology.processes.map(async (spec) => {
+  const lines = controlPlane.processes.map(async (spec) => {
     const isRunning = processes.some(({ name, state }) => name === spec.name && state === 'running');
     const metrics = spec.role === 'apiserver' && isRunning ? metricsUrlOf(spec) : undefined;
     const failure = metrics && (await healthCheckFailure(new URL('/readyz', metrics).href));

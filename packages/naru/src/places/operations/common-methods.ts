@@ -6,7 +6,7 @@ import { NotRunningError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { ensureClusterPki, keepRenewed } from '../../pki/cluster-pki.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { hideFromGit } from '../../state/data-dir.ts';
 import { printSize, type SnapshotOptions } from '../../store/take-backup.ts';
 import { followCluster } from '../../supervisor/follow-cluster.ts';
@@ -17,13 +17,13 @@ import { printLeader } from './store-state.ts';
 import { deleteToken, listTokens } from './tokens.ts';
 
 interface ClusterAccess {
-  readonly topology: () => Promise<Topology>;
+  readonly controlPlane: () => Promise<ControlPlane>;
   /** @throws NotRunningError */
   readonly requireRunning: () => Promise<unknown>;
   /** Undefined until the cluster is ready. */
   readonly dashboardUrl: () => Promise<string | undefined>;
   /** Where a backup comes from if no member answers. */
-  readonly stopped: (topology: Topology) => SnapshotOptions['stopped'];
+  readonly stopped: (controlPlane: ControlPlane) => SnapshotOptions['stopped'];
 }
 
 type Common = Pick<
@@ -32,7 +32,7 @@ type Common = Pick<
 >;
 
 export function commonMethods(
-  { topology, requireRunning, dashboardUrl, stopped }: ClusterAccess,
+  { controlPlane, requireRunning, dashboardUrl, stopped }: ClusterAccess,
   context: CommandContext,
 ): Common {
   const { dataDir, print, signal } = context;
@@ -45,17 +45,17 @@ export function commonMethods(
         );
       print(dashboardLine(url));
     },
-    leader: async () => await printLeader(await topology(), context),
+    leader: async () => await printLeader(await controlPlane(), context),
     async watch(options) {
       await requireRunning();
-      return await followCluster(await topology(), context, options);
+      return await followCluster(await controlPlane(), context, options);
     },
-    member: async (request) => await manageMembers(request, await topology(), requireRunning, context),
+    member: async (request) => await manageMembers(request, await controlPlane(), requireRunning, context),
     async backup({ isFull, hasVolumes, file, forEtcd }) {
-      const cluster = await topology();
+      const cluster = await controlPlane();
       if (hasVolumes === true && cluster.place.kind === 'compose')
         throw new UsageError('--volumes: under Compose, only the nodes have their volumes');
-      const options = { topology: cluster, file, stopped: stopped(cluster), forEtcd };
+      const options = { controlPlane: cluster, file, stopped: stopped(cluster), forEtcd };
       await (isFull ? takeFullBackup({ ...options, hasVolumes }, context) : takePlainBackup(options, context));
       if (file !== undefined) await printSize(file, context);
     },

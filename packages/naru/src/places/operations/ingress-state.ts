@@ -1,16 +1,16 @@
 import type { HealthProbe } from '../../health/health-probe.ts';
 import { nativeIngressOf } from '../../host/ingress-proxy.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 
 const HOSTS_PER_LINE_MAX = 10;
 const hostMetric = /^naru_ingress_host_native\{listener="([^"\n]*)",host="([^"\n]*)",reason="([^"\n]*)"\} (\d)$/gmu;
 
 /** The lines of `naru status` that say which hosts nginx or HAProxy forwards itself. */
 export async function describeIngress(
-  topology: Topology,
+  controlPlane: ControlPlane,
   probe: Pick<HealthProbe, 'fetch'>,
 ): Promise<readonly string[]> {
-  const ingress = nativeIngressOf(topology);
+  const ingress = nativeIngressOf(controlPlane);
   const metrics =
     ingress && (await probe.fetch(new URL('/metrics', ingress.spec.healthUrl).href).catch(() => undefined));
   if (ingress === undefined || metrics === undefined) return [];

@@ -8,7 +8,7 @@ import { adminClient } from '../../membership/admin-client.ts';
 import { MachineRegistry } from '../../membership/control-plane/machine-registry.ts';
 import { removeMembers } from '../../membership/control-plane/remove-members.ts';
 import { replaceRemotely } from '../../membership/control-plane/replace-remotely.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { entryOf, findObstacle } from '../../store/replacement-plan.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
 import { listNames, storeCommands, type StoreCommands } from '../../store/store-advice.ts';
@@ -22,7 +22,7 @@ const ELECTION_WAIT_MS = 5000;
 /** The store's own reconfiguration check delays a membership change by five seconds, so only longer waits are reported. */
 const REPORT_AFTER_MS = 10_000;
 
-async function list(topology: Topology, admin: StoreAdmin, context: CommandContext): Promise<number> {
+async function list(controlPlane: ControlPlane, admin: StoreAdmin, context: CommandContext): Promise<number> {
   const { statuses, members: confirmed } = await admin.state();
   const [answering] = statuses;
   if (answering === undefined) throw new NotRunningError('no store member is reachable');
@@ -35,19 +35,19 @@ async function list(topology: Topology, admin: StoreAdmin, context: CommandConte
     }));
   const rows = members.map((entry) => {
     const status = statuses.find(({ id }) => id === entry.id);
-    const name = topology.allMembers.find((each) => entryOf(each, members) === entry)?.name ?? (entry.name || '-');
+    const name = controlPlane.allMembers.find((each) => entryOf(each, members) === entry)?.name ?? (entry.name || '-');
     const isAsked =
-      topology.etcd === undefined || entry.clientUrls.some((url) => topology.storeEndpoints.includes(url));
+      controlPlane.etcd === undefined || entry.clientUrls.some((url) => controlPlane.storeEndpoints.includes(url));
     const silent = entry.name === '' ? 'unstarted' : isAsked ? 'down' : 'unknown';
     const state = status === undefined ? silent : describeStatus(status);
     return [name, entry.id.toString(16), entry.isLearner ? 'learner' : 'voter', entry.peerUrls.join(), state];
   });
-  const removed = topology.allMembers.filter((each) => entryOf(each, members) === undefined);
+  const removed = controlPlane.allMembers.filter((each) => entryOf(each, members) === undefined);
   rows.push(...removed.map(({ name, peerUrl }) => [name, '-', '-', peerUrl, 'removed']));
   const sorted = rows.toSorted(([a = ''], [b = '']) => a.localeCompare(b));
   const table = [['NAME', 'ID', 'ROLE', 'PEER URL', 'STATE'], ...sorted];
-  const { machines } = topology.options;
-  const all = machines === undefined || topology.etcd !== undefined ? [] : [machines.self, ...machines.others];
+  const { machines } = controlPlane.options;
+  const all = machines === undefined || controlPlane.etcd !== undefined ? [] : [machines.self, ...machines.others];
   const machineOf = (name: string): string =>
     all.find((machine) => machine.members.some((each) => each.name === name))?.name ?? '-';
   const withMachines = table.map(([name = '', ...rest], i) => [name, i === 0 ? 'MACHINE' : machineOf(name), ...rest]);
@@ -58,7 +58,7 @@ async function list(topology: Topology, admin: StoreAdmin, context: CommandConte
 /** Returns the store's state once it is safe to replace the named members. @throws RefusedError if it stays unsafe */
 async function safeState(
   names: readonly string[],
-  { allMembers: members }: Topology,
+  { allMembers: members }: ControlPlane,
   admin: StoreAdmin,
   commands: StoreCommands,
 ): Promise<StoreState> {
@@ -108,14 +108,14 @@ async function waitForReplacements(
 
 async function remove(
   names: readonly string[],
-  topology: Topology,
+  controlPlane: ControlPlane,
   options: { readonly admin: StoreAdmin; readonly timeoutMs: number },
   { print, signal }: CommandContext,
 ): Promise<number> {
-  if (topology.options.machines === undefined)
+  if (controlPlane.options.machines === undefined)
     throw new UsageError('the control plane has only this machine; to repair a member, use `naru member replace`');
-  await using client = await adminClient(topology.options.dataDir, topology.server);
-  const admin = topology.etcd === undefined ? options.admin : undefined;
+  await using client = await adminClient(controlPlane.options.dataDir, controlPlane.server);
+  const admin = controlPlane.etcd === undefined ? options.admin : undefined;
   const gone = await removeMembers(names, { ...options, admin, registry: new MachineRegistry(client), signal });
   print(`removed ${listNames(names)}`);
   for (const { name } of gone)
@@ -128,23 +128,23 @@ async function remove(
 /** @param requireRunning fails unless the process that performs replacements runs */
 export async function manageMembers(
   { action, names, timeoutMs }: MemberRequest,
-  topology: Topology,
+  controlPlane: ControlPlane,
   requireRunning: () => Promise<unknown>,
   context: CommandContext,
 ): Promise<number> {
-  await using probe = await HealthProbe.open(topology);
-  if (action === 'list') return await list(topology, probe.store, context);
-  if (action === 'remove') return await remove(names, topology, { admin: probe.store, timeoutMs }, context);
-  if (topology.etcd !== undefined)
+  await using probe = await HealthProbe.open(controlPlane);
+  if (action === 'list') return await list(controlPlane, probe.store, context);
+  if (action === 'remove') return await remove(names, controlPlane, { admin: probe.store, timeoutMs }, context);
+  if (controlPlane.etcd !== undefined)
     throw new UsageError('this cluster uses an external etcd; replace its members with `etcdctl member`');
-  const known = topology.allMembers.map(({ name }) => name);
+  const known = controlPlane.allMembers.map(({ name }) => name);
   const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined)
     throw new UsageError(`unknown store member ${unknown}; the members are ${listNames(known)}`);
   await requireRunning();
-  const state = await safeState(names, topology, probe.store, storeCommands(topology, context));
-  const record = new StoreRecord(topology);
-  for (const member of topology.members.filter(({ name }) => names.includes(name))) {
+  const state = await safeState(names, controlPlane, probe.store, storeCommands(controlPlane, context));
+  const record = new StoreRecord(controlPlane);
+  for (const member of controlPlane.members.filter(({ name }) => names.includes(name))) {
     const { requestedAt } = await record.requestReplacement(member.name, entryOf(member, state.members)?.id);
     context.print(
       `replacing ${member.name}; its old data, if any, is kept in its directory as member.replaced-${requestedAt}`,
@@ -152,8 +152,8 @@ export async function manageMembers(
   }
   const waiting = { print: context.print, signal: context.signal, timeoutMs };
   await waitForReplacements(names, record, waiting);
-  for (const member of topology.remoteMembers?.filter(({ name }) => names.includes(name)) ?? [])
-    await replaceRemotely(member, topology, probe.store, waiting);
+  for (const member of controlPlane.remoteMembers?.filter(({ name }) => names.includes(name)) ?? [])
+    await replaceRemotely(member, controlPlane, probe.store, waiting);
   context.print(`replaced ${listNames(names)}`);
   return 0;
 }

@@ -4,7 +4,7 @@ import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
 import type { StoreMember } from '../../spec/store-members.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
 import {
@@ -28,17 +28,17 @@ export function storeColumn(members: readonly StoreStatus[], name: string): stri
 
 /** Warnings, with repair commands, if the built-in store is degraded, corrupt or full, or has no quorum. */
 export function storeAdvice(
-  topology: Topology,
+  controlPlane: ControlPlane,
   { statuses: members, members: entries, silent: allSilent = [] }: StoreState,
   context: CommandContext,
 ): readonly string[] {
   // The member of a machine that is still joining is not down.
   const isJoining = (member: StoreMember): boolean =>
-    topology.remoteMembers.length > 0 && entries !== undefined && entryOf(member, entries)?.isLearner !== false;
-  const expected = topology.allMembers.filter((each) => !isJoining(each));
+    controlPlane.remoteMembers.length > 0 && entries !== undefined && entryOf(member, entries)?.isLearner !== false;
+  const expected = controlPlane.allMembers.filter((each) => !isJoining(each));
   const total = expected.length;
   if (total === 0) return [];
-  const commands = storeCommands(topology, context);
+  const commands = storeCommands(controlPlane, context);
   const down = expected.map(({ name }) => name).filter((name) => storeColumn(members, name) === '');
   const silent = down.filter((name) => allSilent.includes(name));
   const degraded = down.length > 0 ? describeDegraded(down, total, commands, silent) : undefined;
@@ -51,8 +51,8 @@ export function storeAdvice(
   ].filter((each) => each !== undefined);
 }
 
-export async function printLeader(topology: Topology, { print }: CommandContext): Promise<void> {
-  await using probe = await HealthProbe.open(topology);
+export async function printLeader(controlPlane: ControlPlane, { print }: CommandContext): Promise<void> {
+  await using probe = await HealthProbe.open(controlPlane);
   const findLeader = async () => leaderOf(await probe.storeStatus());
   const leader = await poll(findLeader, Boolean, { timeoutMs: ELECTION_WAIT_MS, intervalMs: POLL_MS });
   if (leader === undefined) throw new RefusedError('the store has no leader; check its members with `naru status`');

@@ -22,7 +22,7 @@ import { caCertHash } from '../../membership/joining/discovery.ts';
 import { openToJoinedHosts } from '../../nodes/namespaces/joined-hosts.ts';
 import { damagedCredentials, parses, readPem } from '../../pki/pem-files.ts';
 import { sharedNetwork } from '../../spec/container-network.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { saveOptions } from '../../state/saved-options.ts';
 import type { TokenRequest } from '../backend.ts';
 
@@ -41,16 +41,16 @@ export interface JoinableCluster extends ClusterSettings {
   readonly server: string;
   readonly pki: string;
   /** Undefined for a cluster that was not started by `naru up`. */
-  readonly topology?: Topology;
+  readonly controlPlane?: ControlPlane;
   /** Sets up the routes and firewall rules that let other hosts reach the cluster's nodes. */
   readonly open: () => Promise<void>;
 }
 
 /** Describes a cluster started by `naru up`. @throws UsageError if other hosts cannot join it */
-export function ownCluster(topology: Topology): JoinableCluster {
-  const { options, nodes, apiserverPort, pki } = topology;
+export function ownCluster(controlPlane: ControlPlane): JoinableCluster {
+  const { options, nodes, apiserverPort, pki } = controlPlane;
   const address = options.machines?.self.address ?? options.machine?.address ?? addressesOf(options.listen)[0];
-  if (!topology.expectsJoinedNodes || address === undefined)
+  if (!controlPlane.expectsJoinedNodes || address === undefined)
     throw new UsageError(
       'other hosts can only join a cluster started with `naru up --host-node` or `naru up --runtime containerd --listen ADDRESS`, as root',
     );
@@ -60,7 +60,7 @@ export function ownCluster(topology: Topology): JoinableCluster {
   return {
     server: `https://${address}:${apiserverPort}`,
     pki,
-    topology,
+    controlPlane,
     network: { ...sharedNetwork(options), ...(options.hostNode !== true && { nodeGateway }), cni: options.cni },
     registries: options.registries,
     async open() {
@@ -85,15 +85,15 @@ async function apply(client: RestClient, objects: readonly ManagedObject[]): Pro
 }
 
 export async function createToken(
-  { server, pki, open, topology, ...settings }: JoinableCluster,
-  { controlPlane, ttlMs }: TokenRequest,
+  { server, pki, open, controlPlane, ...settings }: JoinableCluster,
+  { forControlPlane, ttlMs }: TokenRequest,
   context: CommandContext,
 ): Promise<void> {
-  await using client = await adminClient(context.dataDir, topology === undefined ? server : undefined);
+  await using client = await adminClient(context.dataDir, controlPlane === undefined ? server : undefined);
   const ca = (await readPem(join(pki, 'ca.crt'))) ?? '';
   if (!parses(() => caCertHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
   const kubeconfig = newKubeconfig({ cluster: '' }, { server, tls: { ca } });
-  const toOpen = controlPlane ? topology : undefined;
+  const toOpen = forControlPlane ? controlPlane : undefined;
   if (toOpen !== undefined) await openControlPlane(toOpen, new URL(server).hostname, client);
   await apply(client, clusterObjects(settings, JSON.stringify(kubeconfig)));
   const token: JoinToken = { id: letters(ID_LENGTH), secret: letters(SECRET_LENGTH) };

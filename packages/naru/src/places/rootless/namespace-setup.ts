@@ -12,7 +12,7 @@ import { slirp } from '../../spec/address-ranges.ts';
 import { containerNetwork } from '../../spec/container-network.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { HOST_NAME } from '../../spec/host-name.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { CGROUP_ROOT } from './delegated-cgroup.ts';
 import { PortPublisher, RootlessKitPorts, type Port } from './port-publisher.ts';
 import { fixedPorts, stateDirOf } from './rootlesskit.ts';
@@ -79,11 +79,11 @@ async function addHostName(env: NodeJS.ProcessEnv): Promise<void> {
 
 /** Returns undefined for a cluster that runs as root. Otherwise, ports stay published on the host until the result is disposed. */
 export async function prepareNamespaces(
-  topology: Topology,
+  controlPlane: ControlPlane,
   logger: Logger,
   env: NodeJS.ProcessEnv,
 ): Promise<AsyncDisposable | undefined> {
-  const { place, options } = topology;
+  const { place, options } = controlPlane;
   if (place.kind !== 'rootless') return undefined;
   for (const path of [...nodePaths, containerNetwork(options).runFolder])
     if ((await lstat(path).catch(() => undefined))?.isSymbolicLink() === true) await unlink(path);
@@ -93,7 +93,7 @@ export async function prepareNamespaces(
   await addHostName(env);
   return new PortPublisher({
     host: new RootlessKitPorts(join(stateDirOf(options.dataDir), 'api.sock')),
-    fixed: fixedPorts(topology).map(({ port }) => port),
+    fixed: fixedPorts(controlPlane).map(({ port }) => port),
     onRefused: async (port, reason) => await reportUnpublishedPort(port, reason, { dataDir: options.dataDir, logger }),
     logger,
   });

@@ -16,7 +16,7 @@ import { mainAddress } from '../../host/host-addresses.ts';
 import { loopbackPorts } from '../../host/registries/registry-hosts.ts';
 import { slirp } from '../../spec/address-ranges.ts';
 import { portOffsets } from '../../spec/ports.ts';
-import type { Topology } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../spec/topology.ts';
 import { inDelegatedScope } from './delegated-cgroup.ts';
 import { findClusterProcesses, killProcesses, markerOf, namespaceOf } from './namespace-processes.ts';
 
@@ -26,7 +26,7 @@ export const stateDirOf = (dataDir: string): string => join(dataDir, 'rootlesski
 export function fixedPorts({
   options,
   members,
-}: Topology): readonly { readonly name: string; readonly port: number }[] {
+}: ControlPlane): readonly { readonly name: string; readonly port: number }[] {
   const at = (name: string, offset: number) => ({ name, port: options.portBase + offset });
   return [
     at('the API server', portOffsets.apiserver),
@@ -38,8 +38,8 @@ export function fixedPorts({
 }
 
 /** Creates RootlessKit's state directory. @returns the words to put before the supervisor's command line */
-export async function prepareLauncher(topology: Topology, env: NodeJS.ProcessEnv): Promise<readonly string[]> {
-  const { dataDir, rootless, registries = {} } = topology.options;
+export async function prepareLauncher(controlPlane: ControlPlane, env: NodeJS.ProcessEnv): Promise<readonly string[]> {
+  const { dataDir, rootless, registries = {} } = controlPlane.options;
   const stateDir = stateDirOf(dataDir);
   // Fails if the directory exists: RootlessKit would delete its contents.
   await mkdir(stateDir, { mode: 0o700 }).catch((cause: Error) => {
@@ -57,7 +57,7 @@ export async function prepareLauncher(topology: Topology, env: NodeJS.ProcessEnv
     '--net=slirp4netns',
     ...(loopbackPorts(registries).length === 0 ? ['--disable-host-loopback'] : []),
     '--port-driver=builtin',
-    ...fixedPorts(topology).map(({ port }) => `--publish=${LOOPBACK}:${port}:${port}/tcp`),
+    ...fixedPorts(controlPlane).map(({ port }) => `--publish=${LOOPBACK}:${port}:${port}/tcp`),
     '--propagation=rslave',
     // Pods with hostNetwork or hostIPC join these namespaces. They may not join the host's.
     '--utsns',

@@ -4,7 +4,7 @@ import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { localRegistry } from '../../../host/registries/registry-hosts.ts';
 import { adminClient } from '../../../membership/admin-client.ts';
-import type { Topology } from '../../../spec/topology.ts';
+import type { ControlPlane } from '../../../spec/topology.ts';
 import { ownedBy } from './addon-objects.ts';
 
 const name = 'local-registry-hosting';
@@ -27,7 +27,7 @@ export async function publishRegistry(client: Client, host: string | undefined):
 }
 
 export async function announceLocalRegistry(
-  { nodes, options, server }: Topology,
+  { nodes, options, server }: ControlPlane,
   print: (line: string) => void,
 ): Promise<void> {
   if (nodes.kind !== 'containerd') return;

@@ -4,7 +4,7 @@ import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { adminClient } from '../../../membership/admin-client.ts';
 import { disabledAddonsOf } from '../../../spec/addons.ts';
-import type { Topology } from '../../../spec/topology.ts';
+import type { ControlPlane } from '../../../spec/topology.ts';
 import { objectsOf, type AddonObjects } from './addon-objects.ts';
 
 /** The longest time by which the removal delays a start. A webhook whose pod is still starting can hold it up. */
@@ -35,7 +35,7 @@ export async function removeAddon(client: Client, addon: Addon, signal: AbortSig
 
 /** Resolves once the disabled add-ons are removed, or after WAIT_MS. Failures are retried until the result is disposed. */
 export async function removeDisabledAddons(
-  { options, server }: Topology,
+  { options, server }: ControlPlane,
   print: (line: string) => void,
 ): Promise<AsyncDisposable | undefined> {
   const addons = disabledAddonsOf(options);

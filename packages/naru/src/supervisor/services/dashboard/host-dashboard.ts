@@ -3,13 +3,13 @@ import { join } from 'node:path';
 import { namespaces, roleBindings, type KubeObject, type Named } from '@naru/api';
 import { followKubeconfig, loadKubeconfig, RestClient } from '@naru/client';
 import { createLogger, systemEnvironment, type HostPort } from '@naru/component';
-import type { ControlPlane } from '@naru/dashboard';
+import type { ControlPlane as ShownControlPlane } from '@naru/dashboard';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { root } from '../../../base/installation.ts';
 import type { HealthProbe } from '../../../health/health-probe.ts';
 import { readMemoryUse } from '../../../health/memory-use.ts';
 import { files } from '../../../spec/data-dir-layout.ts';
-import type { Topology } from '../../../spec/topology.ts';
+import type { ControlPlane } from '../../../spec/topology.ts';
 import type { StoreObserver } from '../../../store/observer/store-observer.ts';
 import { pageDirOf } from '@naru/bundler';
 
@@ -22,7 +22,7 @@ export const EXAMPLE_FILE = join('examples', 'dashboard.yaml');
 /** The example's path as a user in `cwd` would type it. */
 export const exampleFileFrom = (cwd: string): string => (root === cwd ? EXAMPLE_FILE : join(root, EXAMPLE_FILE));
 
-export interface HostOptions extends Pick<ControlPlane, 'processes' | 'control'> {
+export interface HostOptions extends Pick<ShownControlPlane, 'processes' | 'control'> {
   readonly observer: StoreObserver;
   readonly probe: HealthProbe;
   readonly listen: HostPort;
@@ -39,7 +39,7 @@ export interface HostedDashboard extends AsyncDisposable {
 }
 
 /** The dashboard's identity cannot create namespaces or grant roles, so the admin does this one fixed step for it. */
-async function grantExample({ options, server }: Topology, namespace: Named<KubeObject>): Promise<void> {
+async function grantExample({ options, server }: ControlPlane, namespace: Named<KubeObject>): Promise<void> {
   const admin = await loadKubeconfig(join(options.dataDir, files.adminKubeconfig));
   await using client = new RestClient({ ...admin, server, timeoutMs: GRANT_TIMEOUT_MS });
   const { name } = namespace.metadata;
@@ -57,12 +57,12 @@ async function grantExample({ options, server }: Topology, namespace: Named<Kube
 }
 
 /** If another program has the port, the dashboard takes a free one: it must not keep a cluster from starting. */
-export async function hostDashboard(topology: Topology, options: HostOptions): Promise<HostedDashboard> {
+export async function hostDashboard(controlPlane: ControlPlane, options: HostOptions): Promise<HostedDashboard> {
   const { observer, probe, processes, control, ingressPort } = options;
   await using cleanup = new AsyncDisposableStack();
   const { signal } = cleanup.adopt(new AbortController(), (each) => each.abort());
   const environment = systemEnvironment(createLogger({ name: 'dashboard', level: 'warn' }), signal);
-  const identity = await followKubeconfig(join(topology.options.dataDir, files.dashboardKubeconfig), environment);
+  const identity = await followKubeconfig(join(controlPlane.options.dataDir, files.dashboardKubeconfig), environment);
   // Loads fastify only now, so that the commands that serve nothing start faster.
   const { startDashboard } = await import('@naru/dashboard');
   const start = async (listen: HostPort): ReturnType<typeof startDashboard> =>
@@ -70,21 +70,21 @@ export async function hostDashboard(topology: Topology, options: HostOptions): P
       {
         listen,
         pageDir: pageDirOf(root),
-        api: { ...identity, server: topology.server },
+        api: { ...identity, server: controlPlane.server },
         controlPlane: {
           get members() {
             return observer.memberNames;
           },
           record: (listener) => observer.record(listener),
           processes,
-          memoryUse: async () => await readMemoryUse(topology, probe),
+          memoryUse: async () => await readMemoryUse(controlPlane, probe),
           ...(control === undefined ? {} : { control }),
         },
         example: {
           manifest: join(root, EXAMPLE_FILE),
           file: options.exampleFile,
           ingressPort,
-          grant: async (namespace) => await grantExample(topology, namespace),
+          grant: async (namespace) => await grantExample(controlPlane, namespace),
         },
       },
       environment,

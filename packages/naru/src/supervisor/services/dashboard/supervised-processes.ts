@@ -1,7 +1,8 @@
 /** The dashboard's view of the processes of `naru up`. */
-import type { ControlPlane, ProcessAction, ProcessState } from '@naru/dashboard';
+import type { ProcessAction, ProcessState } from '@naru/dashboard';
 import type { ProcessStatus } from '../../processes/managed-process.ts';
 import type { Supervisor } from '../../supervisor.ts';
+import type { HostOptions } from './host-dashboard.ts';
 
 const states = {
   waiting: 'down',
@@ -26,7 +27,7 @@ export const actionsIn = {
 export function supervisedProcesses(
   supervisor: Supervisor,
   commandLine: (command: string) => string,
-): Pick<ControlPlane, 'processes' | 'control'> {
+): Pick<HostOptions, 'processes' | 'control'> {
   // Finding the command searches the PATH, so do it once.
   const [prefix = '', suffix = ''] = commandLine('\0').split('\0');
   const view = ({ name, role, node, compact, state: own }: ProcessStatus) => {

@@ -5,7 +5,7 @@ import { identityFiles, type JoinedNode } from '../../../spec/joined-node.ts';
 import { backupSettings } from '../../../spec/options.ts';
 import { monitoringPortOf, portOffsets } from '../../../spec/ports.ts';
 import { flagValue, type ProcessSpec } from '../../../spec/process-spec.ts';
-import { storeTlsFiles, type Topology } from '../../../spec/topology.ts';
+import { storeTlsFiles, type ControlPlane } from '../../../spec/topology.ts';
 
 export interface MonitoredMachine {
   readonly dataDir: string;
@@ -27,7 +27,7 @@ export interface MonitoredMachine {
 }
 
 /** A control-plane machine serves metrics on the addresses of its API servers, with their certificate. */
-export function monitoredControlPlane({ options, processes, bindAddresses, pki }: Topology): MonitoredMachine {
+export function monitoredControlPlane({ options, processes, bindAddresses, pki }: ControlPlane): MonitoredMachine {
   return {
     dataDir: options.dataDir,
     processes,

@@ -5,7 +5,7 @@ import { messageOf } from '@naru/component';
 import { shortList } from '../../../base/terminal.ts';
 import { adminClient } from '../../../membership/admin-client.ts';
 import { registeredNodes } from '../../../spec/process-spec.ts';
-import type { Topology } from '../../../spec/topology.ts';
+import type { ControlPlane } from '../../../spec/topology.ts';
 import { readNodeRemovals, saveNodeRemovals, type NodeRemoval } from '../../../state/node-removals.ts';
 import { removeNode, syncCordon } from './remove-node.ts';
 import { VolumeReclaimer } from './volume-reclaimer.ts';
@@ -33,7 +33,7 @@ export function describePendingRemovals(pending: readonly NodeRemoval[]): readon
  * nodes may need the dropped ones' pod CIDRs.
  */
 export class NodeRemover implements AsyncDisposable {
-  readonly #topology: Topology;
+  readonly #controlPlane: ControlPlane;
   readonly #stop = new AbortController();
   readonly #done: Promise<void>;
   readonly #pending = new Map<string, NodeRemoval>();
@@ -44,10 +44,10 @@ export class NodeRemover implements AsyncDisposable {
   readonly #volumes: VolumeReclaimer;
   #print: ((line: string) => void) | undefined;
 
-  constructor(topology: Topology, signal: AbortSignal) {
+  constructor(controlPlane: ControlPlane, signal: AbortSignal) {
     signal.addEventListener('abort', () => this.#stop.abort(), { once: true });
-    this.#topology = topology;
-    this.#volumes = new VolumeReclaimer(topology, (line) =>
+    this.#controlPlane = controlPlane;
+    this.#volumes = new VolumeReclaimer(controlPlane, (line) =>
       this.#print ? this.#print(line) : void this.#notes.push(line),
     );
     this.#done = this.#run();
@@ -78,7 +78,7 @@ export class NodeRemover implements AsyncDisposable {
   }
 
   async #run(): Promise<void> {
-    const { dataDir } = this.#topology.options;
+    const { dataDir } = this.#controlPlane.options;
     let saved = await readNodeRemovals(dataDir);
     for (const each of saved) this.#pending.set(each.name, each);
     while (saved.length > 0 && !this.#stop.signal.aborted) {
@@ -96,7 +96,7 @@ export class NodeRemover implements AsyncDisposable {
   }
 
   async #attempt(): Promise<void> {
-    const { options, server, processes } = this.#topology;
+    const { options, server, processes } = this.#controlPlane;
     const { signal } = this.#stop;
     await using client = await adminClient(options.dataDir, server);
     await client.raw('GET', '/version', { signal });

@@ -20,7 +20,7 @@ import { HOST_IMAGE, refusedField } from '@naru/embedded/host-images';
 import { commandLine, type CommandContext } from '../../../base/terminal.ts';
 import { adminClient } from '../../../membership/admin-client.ts';
 import { flagValue } from '../../../spec/process-spec.ts';
-import type { Topology } from '../../../spec/topology.ts';
+import type { ControlPlane } from '../../../spec/topology.ts';
 
 type WithMetadata = Pick<KubeObject, 'metadata'>;
 
@@ -74,7 +74,7 @@ export async function refusedWorkloads(client: Client, hostImages: readonly stri
 
 /** Undefined if the cluster has no process nodes, or no such workload. */
 export async function refusedWorkloadsWarning(
-  { nodes, place, processes, options, server }: Topology,
+  { nodes, place, processes, options, server }: ControlPlane,
   context: CommandContext,
 ): Promise<string | undefined> {
   const kubelet = processes.find(({ role }) => role === 'kubelet');

@@ -7,11 +7,11 @@ import { removeTree } from '@naru/node';
 import { shortList } from '../../../base/terminal.ts';
 import { files } from '../../../spec/data-dir-layout.ts';
 import { flagValue } from '../../../spec/process-spec.ts';
-import type { Topology } from '../../../spec/topology.ts';
+import type { ControlPlane } from '../../../spec/topology.ts';
 import { diskVolumesOf, volumesIn } from '../../../state/volume-directories.ts';
 
 /** The directories of provisioned volumes that no kubelet may have any more. */
-function findStranded({ options, processes }: Topology): readonly string[] {
+function findStranded({ options, processes }: ControlPlane): readonly string[] {
   const { dataDir } = options;
   const roots = processes.flatMap(({ args }) => flagValue(args, 'root-dir') ?? []);
   const removed = globSync('node-+([0-9])', { cwd: dataDir })
@@ -29,14 +29,14 @@ function findStranded({ options, processes }: Topology): readonly string[] {
  * directory without a PersistentVolume may also have been retained, or be newer than a restored backup.
  */
 export class VolumeReclaimer implements AsyncDisposable {
-  readonly #topology: Topology;
+  readonly #controlPlane: ControlPlane;
   readonly #print: (line: string) => void;
   readonly #resources = new AsyncDisposableStack();
   #started: Promise<void> | undefined;
   #deletions = Promise.resolve();
 
-  constructor(topology: Topology, print: (line: string) => void) {
-    this.#topology = topology;
+  constructor(controlPlane: ControlPlane, print: (line: string) => void) {
+    this.#controlPlane = controlPlane;
     this.#print = print;
   }
 
@@ -55,8 +55,8 @@ export class VolumeReclaimer implements AsyncDisposable {
   }
 
   async #watch(signal: AbortSignal): Promise<void> {
-    const { options, server } = this.#topology;
-    const stranded = findStranded(this.#topology);
+    const { options, server } = this.#controlPlane;
+    const stranded = findStranded(this.#controlPlane);
     if (stranded.length === 0) return;
     const environment = systemEnvironment(createLogger({ name: 'naru', level: 'error' }), signal);
     const identity = await followKubeconfig(join(options.dataDir, files.adminKubeconfig), environment);
