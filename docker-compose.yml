@@ -1,6 +1,6 @@
 # A cluster whose nodes run images: one container for each control-plane process and each node. See docs/guides/compose.md.
 #
-# A service only names its role. Its flags come from packages/naru/src/spec/topology.ts, as with `naru up`; the environment
+# A service only names its role. Its flags come from packages/naru/src/machine, as with `naru up`; the environment
 # variable FLAGS adds more. Node containers are privileged; with docker-compose.processes.yml they are not.
 
 # Each variable is the flag of `naru up` with that name. `npm run docs` generates these two lists.

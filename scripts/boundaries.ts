@@ -122,8 +122,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'spec',
     'state',
     'host',
+    'places/place.ts',
     'places/rootless',
+    'places/docker/docker-place.ts',
     'nodes',
+    'machine',
     'pki',
     'store',
     'health',
@@ -362,6 +365,15 @@ function checkDeletion(path: string, source: string): string[] {
     : [];
 }
 
+/** The options that select a kind of machine have no type outside the model, so these names are the only way to read them. */
+const savedOptionsReader = /^packages\/naru\/src\/(?:machine\/|state\/(?:options-file-schema|data-dir)\.ts$)/u;
+
+function checkMachineModel(path: string, code: string): string[] {
+  if (!path.startsWith('packages/naru/src/') || savedOptionsReader.test(path)) return [];
+  const [name] = /\bsaved-options\.ts|\b(?:savedOptionsOf|clusterFileSchema|nodeFileSchema)\b/u.exec(code) ?? [];
+  return name === undefined ? [] : [`${path}: only machine/ may use ${name}; ask the Machine's nodes or place instead`];
+}
+
 function checkSpread(path: string, source: string): string[] {
   return /^packages\/(?:api|apiserver|cel)\/src\//u.test(path) && /\.push\(\s*\.\.\./u.test(source)
     ? [`${path}: push(...list) overflows the stack on a long list; use pushAll from @naru/api`]
@@ -389,6 +401,7 @@ export async function checkBoundaries(root: string): Promise<string[]> {
       problems.push(
         ...checkComponentRules(path, code),
         ...checkProgramRules(path, code),
+        ...checkMachineModel(path, code),
         ...checkVolumeRules(path, code, importsOf),
       );
       const [, name] = srcPrefix.exec(path) ?? [];

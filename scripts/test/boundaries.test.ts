@@ -132,6 +132,19 @@ await t.test("the files of a package's src have no import cycle", async (t) => {
   );
 });
 
+await t.test('only the model of a machine may read the options that select its kind', async (t) => {
+  const src = 'packages/naru/src';
+  const problem = /only machine\/ may use/u;
+  const table: readonly Case[] = [
+    [`${src}/cli/a.ts`, "import { resolveOptions } from '../machine/saved-options.ts';", problem],
+    [`${src}/backups/a.ts`, 'const { runtime } = savedOptionsOf(controlPlane);', problem],
+    [`${src}/host/a.ts`, 'await readLastGood(path, clusterFileSchema);', problem],
+    [`${src}/machine/a.ts`, "import { resolveOptions } from './saved-options.ts';"],
+    [`${src}/cli/a.ts`, "import { savedMachine } from '../machine/saved-machine.ts';"],
+  ];
+  await check(t, table);
+});
+
 await t.test('only removeTree and unmountTree may delete recursively or unmount', async (t) => {
   const path = 'packages/naru/src/a.ts';
   const problem = /delete directories with removeTree/u;

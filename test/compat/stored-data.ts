@@ -8,7 +8,7 @@ import type { Test } from '@naru/testkit/tap';
 import { loadKubeconfig } from '@naru/client';
 import { eventually, ProcessCluster, reservePortBase } from '@naru/testkit';
 import { protobufRoundTrip } from '../../packages/apiserver/test/protobuf-round-trip.ts';
-import { LOOPBACK_BLOCKS } from '../../packages/naru/src/spec/placement.ts';
+import { LOOPBACK_BLOCKS } from '../../packages/naru/src/nodes/loopback-nodes.ts';
 import { PORTS_PER_CLUSTER } from '../../packages/naru/src/spec/ports.ts';
 import { newestRelease, oldestRelease, releases } from '../../scripts/releases.ts';
 

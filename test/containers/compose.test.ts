@@ -44,7 +44,7 @@ await t.test(
     await type('docker compose down && docker volume rm naru-test_kv-1 naru-test_store');
     await type('docker compose up --detach $(docker compose config --services | grep -v node-)');
     await eventually(
-      async () => (await type('docker compose logs naru')).includes('waiting for 2 of 2 nodes'),
+      async () => (await type('docker compose logs naru')).includes('waiting for nodes to be Ready'),
       patiently,
     );
     t.notMatch(await type('docker compose logs naru'), /is ready/u, 'stale Ready conditions are ignored');

@@ -6,9 +6,9 @@ import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 import { backendTlsPolicies } from '../../packages/ingress/src/plan/gateway/objects.ts';
 import { apiVersion, definitionOf, gatewayResources } from '../../packages/ingress/test/gateway-fixtures.ts';
+import { describeCluster } from '../../packages/naru/src/machine/describe-machine.ts';
 import { defaultOptions } from '../../packages/naru/src/spec/options.ts';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
-import { describeCluster } from '../../packages/naru/src/spec/topology.ts';
 import {
   answersHello,
   apply,

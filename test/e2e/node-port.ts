@@ -1,4 +1,4 @@
-import { LOOPBACK_BLOCKS } from '../../packages/naru/src/spec/placement.ts';
+import { LOOPBACK_BLOCKS } from '../../packages/naru/src/nodes/loopback-nodes.ts';
 import { PORTS_PER_CLUSTER } from '../../packages/naru/src/spec/ports.ts';
 
 /**

@@ -2,13 +2,14 @@ import { createWriteStream, mkdirSync, readFileSync, renameSync, writeFileSync }
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { runProgram } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { ensureSetfacl } from '../../scripts/programs.ts';
+import { runProgram } from '@naru/testkit';
 import { encodeArchive } from '../../packages/naru/src/backups/backup-archive.ts';
 import { findVolumes, restoreVolumes } from '../../packages/naru/src/backups/volume-backup.ts';
 import type { CommandContext } from '../../packages/naru/src/base/terminal.ts';
+import { describeCluster } from '../../packages/naru/src/machine/describe-machine.ts';
 import { defaultOptions } from '../../packages/naru/src/spec/options.ts';
+import { ensureSetfacl } from '../../scripts/programs.ts';
 
 await ensureSetfacl();
 
@@ -24,15 +25,15 @@ await t.test("a volume's ACLs are backed up by number, so they do not depend on 
     (await runProgram('getfacl', ['--numeric', 'shared', 'directory', 'directory/plain'], { cwd: volume })).stdout;
   const before = await acls();
 
-  const options = { ...defaultOptions, dataDir };
+  const cluster = describeCluster({ ...defaultOptions, dataDir });
   const context = { print: (line: string) => t.comment(line), env: process.env } as CommandContext;
   const configuration = { options: undefined, keys: new Map(), files: [] };
   await pipeline(
-    encodeArchive(configuration, join(dataDir, 'snapshot'), findVolumes(options, context)),
+    encodeArchive(configuration, join(dataDir, 'snapshot'), findVolumes(cluster, context)),
     createWriteStream(file),
   );
   t.notOk(readFileSync(file).includes(`user:${username}:`));
   renameSync(volume, `${volume}.old`);
-  await restoreVolumes(file, options, context);
+  await restoreVolumes(file, cluster, context);
   t.equal(await acls(), before);
 });

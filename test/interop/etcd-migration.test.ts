@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import t, { type Test } from '@naru/testkit/tap';
 import { eventually, ProcessCluster, RealEtcdCluster, runProgram } from '@naru/testkit';
 import { Agent, request } from 'undici';
-import { savedCluster } from '../../packages/naru/src/state/saved-options.ts';
+import { savedCluster } from '../../packages/naru/src/machine/saved-machine.ts';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const WRITES_MAX = 20_000;

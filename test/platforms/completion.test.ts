@@ -2,9 +2,9 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { componentMain, runProgram } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { resolveOptions, saveOptions } from '../../packages/naru/src/state/saved-options.ts';
+import { componentMain, runProgram } from '@naru/testkit';
+import { resolveOptions, saveOptions } from '../../packages/naru/src/machine/saved-options.ts';
 import { ensureShell } from '../../scripts/programs.ts';
 import { linesOf, stepsOf } from '../e2e/manual.ts';
 

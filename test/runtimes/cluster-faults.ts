@@ -3,8 +3,7 @@ import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { eventually, type ProcessCluster } from '@naru/testkit';
-import { openNodeHost } from '../../packages/naru/src/nodes/open-node-host.ts';
-import { savedCluster } from '../../packages/naru/src/state/saved-options.ts';
+import { savedCluster } from '../../packages/naru/src/machine/saved-machine.ts';
 
 const run = promisify(execFile);
 
@@ -41,9 +40,13 @@ export async function reboot(cluster: ProcessCluster): Promise<void> {
     (path) => path.startsWith(cluster.dataDir) || path.startsWith(`/run/naru-${cluster.portBase}/`),
   );
   for (const path of ours.toReversed()) await run('umount', ['--lazy', path]);
-  await openNodeHost((await savedCluster(cluster.dataDir)).nodes, {
-    env: process.env,
-    print: () => undefined,
-  }).release();
+  await (
+    await savedCluster(cluster.dataDir)
+  ).nodes
+    .openHost({
+      env: process.env,
+      print: () => undefined,
+    })
+    .release();
   await cluster.up();
 }

@@ -1,10 +1,9 @@
 // Container nodes beside a VPN and another cluster, in a network namespace without a route out.
-import { componentMain, eventually, ProcessCluster, reservePortBase, runProgram } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
-import { openNodeHost } from '../../packages/naru/src/nodes/open-node-host.ts';
-import { specOf } from '../../packages/naru/src/spec/cluster-spec.ts';
+import { componentMain, eventually, ProcessCluster, reservePortBase, runProgram } from '@naru/testkit';
+import { describeCluster } from '../../packages/naru/src/machine/describe-machine.ts';
+import { savedCluster } from '../../packages/naru/src/machine/saved-machine.ts';
 import { defaultOptions } from '../../packages/naru/src/spec/options.ts';
-import { savedCluster } from '../../packages/naru/src/state/saved-options.ts';
 import { networkOf, requireContainerd } from '../containers/container-cluster.ts';
 import { isUnshared, rerunUnshared } from '../containers/private-namespaces.ts';
 
@@ -64,7 +63,9 @@ await t.test('the routes and rules of a lost cluster are removed by a successor 
   const dataDir = t.testdir();
   const prepare = async (ranges: object): Promise<AsyncDisposable | undefined> => {
     const options = { ...defaultOptions, runtime: 'containerd', nodes: 0, egress: true, portBase, dataDir } as const;
-    return await openNodeHost(specOf({ ...options, ...ranges }).nodes, { env: process.env, print() {} }).prepare();
+    return await describeCluster({ ...options, ...ranges })
+      .nodes.openHost({ env: process.env, print() {} })
+      .prepare();
   };
   await using _lost = await prepare({ podCidr: '10.42.0.0/16', serviceCidr: '10.43.0.0/16' });
   t.match(await footprint(), /10\.43\.[^]*10\.42\./u);

@@ -1,16 +1,16 @@
 import t from '@naru/testkit/tap';
 import { planRestore } from '../src/backups/restore-plan.ts';
-import { describeCompose } from '../src/spec/compose-cluster.ts';
+import { describeWorker } from '../src/machine/describe-machine.ts';
+import { resolveOptions, saveOptions, type SavedOptions } from '../src/machine/saved-options.ts';
+import { validateOptions } from '../src/machine/validate-options.ts';
+import { describeCompose } from '../src/places/compose/compose-cluster.ts';
 import { sharedNetwork } from '../src/spec/container-network.ts';
-import { describeJoinedNode } from '../src/spec/joined-node.ts';
-import { defaultOptions, optionFlags, type ClusterOptions } from '../src/spec/options.ts';
-import { validateOptions } from '../src/spec/validate-options.ts';
-import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
+import { defaultOptions, optionFlags } from '../src/spec/options.ts';
 
-const base: ClusterOptions = { ...defaultOptions, dataDir: '/srv/data', runtime: 'containerd' };
+const base: SavedOptions = { ...defaultOptions, dataDir: '/srv/data', runtime: 'containerd' };
 
 await t.test('options that would have no effect, or break the nodes, are refused', async (t) => {
-  const cases: readonly [Partial<ClusterOptions>, RegExp][] = [
+  const cases: readonly [Partial<SavedOptions>, RegExp][] = [
     [{ runtime: 'hollow', ingressProxy: 'nginx' }, /needs the ingress, which does not run with hollow nodes/u],
     [{ disabledAddons: 'ingress', ingressProxy: 'haproxy' }, /does not run with --disable ingress/u],
     [{ runtime: 'process', cni: 'none' }, /--cni none requires/u],
@@ -33,15 +33,15 @@ await t.test('--cni is fixed when the cluster is created', async (t) => {
   t.equal((await resolveOptions(dataDir, { cni: 'bridge' })).cni, undefined);
   await t.rejects(resolveOptions(dataDir, { cni: 'none' }), /was created with --cni bridge/u);
   const backup = { options: JSON.stringify({ ...base, cni: 'none' }), keys: new Map(), files: [] };
-  await t.rejects(planRestore(backup, { dataDir, replacesKeys: true }), /--cni none, which are fixed/u);
+  await t.rejects(planRestore(backup, { dataDir, replacesKeys: true }), /--cni is fixed .* created with --cni none/u);
 });
 
 await t.test("a joined node leaves the pod network to the cluster's plugin, with either kind of runtime", async (t) => {
   for (const hostRuntime of [undefined, { socket: '/run/crio.sock', cniConfDir: '/etc/cni/net.d', name: 'cri-o' }]) {
-    const networkFlags = (cni: ClusterOptions['cni']): readonly string[] => {
+    const networkFlags = (cni: SavedOptions['cni']): readonly string[] => {
       const network = { ...sharedNetwork(base), cni };
       const node = { dataDir: '/d', server: 'https://s', nodeName: 'n', nodeIp: '192.0.2.2', labels: [] };
-      const { processes } = describeJoinedNode({ ...node, hostRuntime, network });
+      const { processes } = describeWorker({ ...node, hostRuntime, network });
       return processes.flatMap(({ args }) => args).filter((each) => /^--(?:cni-|route-pods|network-polic)/u.test(each));
     };
     t.same([networkFlags(undefined).length, networkFlags('none')], [6, []]);

@@ -1,19 +1,34 @@
+import t from '@naru/testkit/tap';
 import { cidrsOverlap, parseCidrs } from '@naru/api';
 import { slow } from '@naru/testkit/scale';
-import t from '@naru/testkit/tap';
+import { messageOf } from '@naru/component';
 import { overlapsCluster } from '../src/places/docker/network.ts';
-import { listRanges, rangeProblems, rangesOf, withFreeRanges } from '../src/spec/address-ranges.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import { withFixedRanges } from '../src/machine/resolve-cluster.ts';
+import type { SavedOptions } from '../src/machine/saved-options.ts';
+import { validateOptions } from '../src/machine/validate-options.ts';
+import { listRanges, rangesOf, withFreeRanges } from '../src/spec/address-ranges.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { withFixedRanges } from '../src/state/saved-options.ts';
 
-const base: ClusterOptions = { ...defaultOptions, runtime: 'containerd', dataDir: '/data' };
+const base: SavedOptions = { ...defaultOptions, runtime: 'containerd', dataDir: '/data' };
 const chosen = {
   podCidr: '10.42.0.0/16',
   serviceCidr: '10.43.0.0/16',
   loadBalancerCidr: '10.44.0.0/24',
   nodeCidr: '10.45.0.0/24',
 };
+
+function problemsOf(options: SavedOptions): readonly string[] {
+  try {
+    validateOptions(options, { kv: false, endpoint: false, registryFlag: undefined });
+    return [];
+  } catch (error) {
+    return [messageOf(error)];
+  }
+}
+
+const keepRanges = (before: SavedOptions, now: SavedOptions): ClusterOptions =>
+  withFixedRanges(describeCluster(before), describeCluster(now)).options;
 
 await t.test('chosen ranges replace the default ones in the flags of every process', async (t) => {
   for (const runtime of ['containerd', 'remote'] as const) {
@@ -27,7 +42,7 @@ await t.test('chosen ranges replace the default ones in the flags of every proce
 });
 
 await t.test('a range that cannot work is refused', async (t) => {
-  t.same(rangeProblems({ ...base, ...chosen }), []);
+  t.same(problemsOf({ ...base, ...chosen }), []);
   for (const [options, message] of [
     [{ podCidr: '10.42.0.0' }, /^--cluster-cidr 10\.42\.0\.0: must be a CIDR$/u],
     [{ podCidr: '10.42.0.0/16,10.43.0.0/16' }, /at most one CIDR per IP family/u],
@@ -41,16 +56,16 @@ await t.test('a range that cannot work is refused', async (t) => {
     [{ nodeCidr: '10.45.0.0/25' }, /from 16 to 24/u],
     [{ nodeCidr: '10.45.0.0/24', runtime: 'process' }, /requires a runtime that runs images/u],
   ] as const)
-    t.match(rangeProblems({ ...base, ...options }), [message]);
+    t.match(problemsOf({ ...base, ...options }), [message]);
 });
 
 await t.test('an existing cluster keeps its ranges, and can gain those of IPv6', async (t) => {
   const before = { ...base, ...chosen };
-  t.throws(() => withFixedRanges(base, before), /created with --cluster-cidr 10\.244\.0\.0\/16/u);
-  t.throws(() => withFixedRanges(before, { ...before, nodeCidr: undefined }), /--node-cidr cannot be changed/u);
-  t.equal(withFixedRanges(base, { ...base, podCidr: '10.244.0.0/16' }).podCidr, undefined);
+  t.throws(() => keepRanges(base, before), /created with --cluster-cidr 10\.244\.0\.0\/16/u);
+  t.throws(() => keepRanges(before, { ...before, nodeCidr: undefined }), /--node-cidr cannot be changed/u);
+  t.equal(keepRanges(base, { ...base, podCidr: '10.244.0.0/16' }).podCidr, undefined);
   const dual = { ...before, ipFamily: 'dual', podCidr: '10.42.0.0/16,fd01::/56' } as const;
-  t.same(withFixedRanges(before, dual), dual);
+  t.same(keepRanges(before, dual), dual);
 });
 
 await t.test('free ranges avoid the routes, each other and the defaults of all port bases', slow, async (t) => {
@@ -65,7 +80,7 @@ await t.test('free ranges avoid the routes, each other and the defaults of all p
       .map((each) => withFreeRanges(each, used))
       .filter(
         (each) =>
-          rangeProblems(each).length > 0 ||
+          problemsOf(each).length > 0 ||
           listRanges(rangesOf(each)).some(({ cidr }) => used.some((route) => cidrsOverlap(route, cidr))) ||
           listRanges(each).some(({ cidr }) => defaults.some((other) => cidrsOverlap(other, cidr))),
       );

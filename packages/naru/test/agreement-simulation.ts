@@ -13,7 +13,7 @@ import {
   type MachineReport,
   type Verdict,
 } from '../src/spec/agreement.ts';
-import type { Machine, MachineList } from '../src/spec/machines.ts';
+import type { ListedMachine, MachineList } from '../src/spec/machines.ts';
 
 const STEPS = 120;
 const API = 'apiserver-1';
@@ -46,7 +46,7 @@ interface Host {
     | undefined;
 }
 
-const machineAt = (address: string): Machine => ({
+const machineAt = (address: string): ListedMachine => ({
   name: address,
   address,
   server: '',

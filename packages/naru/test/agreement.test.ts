@@ -3,6 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import type { EncryptionKeys } from '@naru/embedded/stored-data';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import type { SavedOptions } from '../src/machine/saved-options.ts';
 import { fingerprintSettings, readEncryptionKeys } from '../src/membership/control-plane/fingerprints.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
@@ -15,12 +17,11 @@ import {
   type Observation,
 } from '../src/spec/agreement.ts';
 import { compareEncryption } from '../src/spec/encryption-keys.ts';
-import type { Machine } from '../src/spec/machines.ts';
-import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
-import { describeCluster } from '../src/spec/topology.ts';
+import type { ListedMachine } from '../src/spec/machines.ts';
+import { defaultOptions } from '../src/spec/options.ts';
 import { readAgreement, saveAgreement } from '../src/state/agreement-file.ts';
 
-const machine = (i: number): Machine => ({
+const machine = (i: number): ListedMachine => ({
   name: `m${i}`,
   address: `192.0.2.${i}`,
   server: `https://192.0.2.${i}:6443`,
@@ -219,7 +220,7 @@ await t.test('the agreement record ignores advancing revisions, and round-trips 
   t.strictSame(await readAgreement(dataDir), {});
 });
 
-const optionsIn = (dataDir: string, more: Partial<ClusterOptions>): ClusterOptions => ({
+const optionsIn = (dataDir: string, more: Partial<SavedOptions>): SavedOptions => ({
   ...defaultOptions,
   dataDir,
   ...more,

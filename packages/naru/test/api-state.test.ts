@@ -3,8 +3,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from '@naru/testkit/tap';
 import { describeUnreadyServers } from '../src/places/operations/api-state.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 import { portOffsets } from '../src/spec/ports.ts';
 
 await t.test('naru status names a running API server that fails the readiness check on its own port', async (t) => {

@@ -21,10 +21,12 @@ import { takeFullBackup } from '../src/backups/full-backup.ts';
 import { markBackupDir } from '../src/backups/rotate-backups.ts';
 import { networksOf } from '../src/host/host-addresses.ts';
 import { tar } from '../src/host/images/oci-archive.ts';
+import { savedCluster } from '../src/machine/saved-machine.ts';
+import { resolveOptions, saveOptions, type SavedOptions } from '../src/machine/saved-options.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
-import { backupSettings, defaultOptions, type BackupOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { backupSettings, defaultOptions, type BackupOptions } from '../src/spec/options.ts';
 import { readAgreement } from '../src/state/agreement-file.ts';
-import { resolveOptions, savedCluster, saveMachineList, saveOptions } from '../src/state/saved-options.ts';
+import { saveMachineList } from '../src/state/machine-list-file.ts';
 import { runCommand } from './run-command.ts';
 
 const MINUTE = 60_000;
@@ -38,7 +40,7 @@ await fetch(`${store.clientUrl}/v3/kv/put`, { method: 'POST', body: JSON.stringi
 const run = async (command: string, dataDir: string, ...args: readonly string[]): Promise<string> =>
   await runCommand([command, ...args, `--data-dir=${dataDir}`], { cwd: home, env: process.env });
 
-async function createCluster(name: string, options: Partial<ClusterOptions>): Promise<string> {
+async function createCluster(name: string, options: Partial<SavedOptions>): Promise<string> {
   const dataDir = join(home, name);
   await saveOptions({ ...defaultOptions, kv: 1, ...options, dataDir });
   const subjects = { apiserverHosts: ['localhost'], storeMembers: [], nodes: [] };
@@ -150,7 +152,7 @@ await t.test("another cluster's keys are replaced only on request, and then all 
   const dataDir = await createCluster('other', {});
   const before = contentOf(dataDir);
   await t.rejects(run('restore', dataDir, full), /belongs to another cluster.*--replace-keys/su);
-  await t.rejects(run('restore', dataDir, full, '--replace-keys'), /needs --port-base 7440/u);
+  await t.rejects(run('restore', dataDir, full, '--replace-keys'), /created with --port-base 7440/u);
   await t.rejects(run('restore', dataDir, 'broken.db', '--replace-keys'), /requires a full backup/u);
   t.same(contentOf(dataDir), before);
 
@@ -481,7 +483,7 @@ async function attemptsOf(dataDir: string, { fromMs, toMs, failsUntilMs = 0, bac
 await t.test('the schedule survives restarts, retries failures, and never runs during a start', async (t) => {
   const dataDir = t.testdir();
   const status = async (nowMs: number): Promise<readonly string[]> =>
-    describeBackups(await readBackupRecord(dataDir), backupSettings({ dataDir }), nowMs);
+    describeBackups(await readBackupRecord(dataDir), backupSettings({ dataDir }), nowMs).map(({ text }) => text);
   const last = (age: string): string => `last backup: ${age} ago (${dataDir}/backups/x.tar)`;
   t.same(await attemptsOf(dataDir, { fromMs: 0, toMs: 6 * MINUTE }), []);
   t.same(await status(6 * MINUTE), ['last backup: none yet; the first is due in 4m']);

@@ -6,6 +6,7 @@ import t, { containing, type Test } from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
 import { silentLogger, systemClock } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
+import { describeCluster } from '../src/machine/describe-machine.ts';
 import { caCertHash } from '../src/membership/joining/discovery.ts';
 import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
 import { certificateExpiries, earliestExpiry } from '../src/pki/certificate-expiry.ts';
@@ -13,7 +14,6 @@ import { ensureClusterPki, keepRenewed, type ClusterPkiOptions } from '../src/pk
 import { pkiOptions } from '../src/pki/pki-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 
 const HOUR_MS = 3_600_000;
 

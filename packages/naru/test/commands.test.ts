@@ -5,14 +5,15 @@ import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { reservePortBase } from '@naru/testkit';
 import { formatTable } from '../src/base/terminal.ts';
+import { describeCluster, describeWorker } from '../src/machine/describe-machine.ts';
+import { saveMachine } from '../src/machine/saved-machine.ts';
+import { saveOptions } from '../src/machine/saved-options.ts';
 import { caCertHash } from '../src/membership/joining/discovery.ts';
 import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { writePublic } from '../src/pki/pem-files.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { saveJoinOptions, saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 using ports = await reservePortBase();
@@ -61,7 +62,7 @@ await t.test('a data directory holds either a cluster or one joined node', async
   await refused('join', `${server} --data-dir=cluster`, /already contains a cluster/u);
   const network = { podCidr: '', serviceCidr: '', loadBalancerCidr: '', nodeCidr: '', dnsServiceIp: '' };
   const node = { nodeName: 'a', nodeIp: '192.0.2.2', labels: [], network };
-  await saveJoinOptions({ ...node, dataDir: join(cwd, 'node'), server });
+  await saveMachine(describeWorker({ ...node, dataDir: join(cwd, 'node'), server }));
   const authority = async (): Promise<string> => (await CertificateAuthority.create('ca')).pem.cert;
   const [next, own, foreign] = [await authority(), await authority(), await authority()];
   await writePublic(join(cwd, 'node', 'pki', 'ca.crt'), next + own);

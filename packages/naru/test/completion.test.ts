@@ -1,7 +1,7 @@
 // test/platforms presses Tab in real shells.
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
-import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
+import { resolveOptions, saveOptions } from '../src/machine/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 await t.test("completion offers the names that a command accepts in the line's data directory", async (t) => {

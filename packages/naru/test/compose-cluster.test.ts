@@ -8,14 +8,15 @@ import { forwardedPorts } from '../src/places/compose/front-service.ts';
 import { SOCKET_DIR } from '../src/places/compose/image-socket.ts';
 import { HEALTH_FILE, JOIN_FILE } from '../src/places/compose/service-files.ts';
 import { followStopLimits } from '../src/base/stop-signals.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import type { ControlPlane } from '../src/machine/machine.ts';
+import { describeCompose, nodeNames, type ComposeNodes } from '../src/places/compose/compose-cluster.ts';
 import { componentEnvironment } from '../src/host/processes/component-command.ts';
-import { describeCompose, nodeNames, type ComposeNodes } from '../src/spec/compose-cluster.ts';
 import { files } from '../src/spec/data-dir-layout.ts';
 import { composeRows, isForNodes, variableOf } from '../src/spec/option-rows.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { portOffsets } from '../src/spec/ports.ts';
 import type { ProcessSpec } from '../src/spec/process-spec.ts';
-import { describeCluster, type ControlPlane } from '../src/spec/topology.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 

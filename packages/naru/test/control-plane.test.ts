@@ -6,8 +6,10 @@ import t from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
 import { readKubeconfig } from '@naru/component';
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
-import { keyFiles } from '../src/backups/cluster-keys.ts';
-import { checkMachine } from '../src/membership/control-plane/check-machine.ts';
+import { checkMachine } from '../src/machine/check-machine.ts';
+import { describeCluster, placeCluster } from '../src/machine/describe-machine.ts';
+import { resolveOptions, saveOptions, type SavedOptions } from '../src/machine/saved-options.ts';
+import { validateOptions } from '../src/machine/validate-options.ts';
 import {
   collectInvitation,
   inheritExtraConfig,
@@ -24,13 +26,12 @@ import {
 } from '../src/membership/control-plane/plan.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
-import { decodeMachines, encodeMachines, type Machine } from '../src/spec/machines.ts';
-import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { keyFiles } from '../src/spec/data-dir-layout.ts';
+import { decodeMachines, encodeMachines, type ListedMachine } from '../src/spec/machines.ts';
+import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 import { remoteMembers } from '../src/spec/store-members.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { validateOptions } from '../src/spec/validate-options.ts';
-import { forgetMachines, resolveOptions, saveMachineList, saveOptions } from '../src/state/saved-options.ts';
+import { forgetMachines, saveMachineList } from '../src/state/machine-list-file.ts';
 import type { StoreState } from '../src/store/store-admin.ts';
 
 const PORT = 6450;
@@ -38,7 +39,7 @@ const identity = (i: number) => ({ name: `m${i}`, address: `192.0.2.${i}`, serve
 const idOf = (name: string): bigint => BigInt(name.slice('kv-'.length));
 
 /** One machine for each count of members. The members are numbered across the machines. */
-function machinesOf(...counts: readonly number[]): Machine[] {
+function machinesOf(...counts: readonly number[]): ListedMachine[] {
   let last = 0;
   return counts.map((length, i) => ({
     ...identity(i + 1),
@@ -46,7 +47,10 @@ function machinesOf(...counts: readonly number[]): Machine[] {
   }));
 }
 
-function stateOf(machines: readonly Machine[], { down = [] as string[], learners = [] as string[] } = {}): StoreState {
+function stateOf(
+  machines: readonly ListedMachine[],
+  { down = [] as string[], learners = [] as string[] } = {},
+): StoreState {
   const members = machines.flatMap(remoteMembers).map(({ name, peerUrl }) => {
     return { id: idOf(name), name, peerUrls: [peerUrl], clientUrls: [], isLearner: learners.includes(name) };
   });
@@ -68,14 +72,14 @@ function stateOf(machines: readonly Machine[], { down = [] as string[], learners
   return { statuses, members: hasLeader ? members : undefined };
 }
 
-const listOf = (machines: readonly Machine[], i = 0) => ({
+const listOf = (machines: readonly ListedMachine[], i = 0) => ({
   self: machines[i] ?? { ...identity(0), members: [] },
   others: machines.filter((_, at) => at !== i),
 });
 
 await t.test('a cluster of any size ends with one member on each of three machines', async (t) => {
   for (let kv = 1; kv <= 9; kv++) {
-    let machines: readonly Machine[] = machinesOf(kv);
+    let machines: readonly ListedMachine[] = machinesOf(kv);
     const sizes: string[] = [];
     t.equal(surplusMember(listOf(machines), stateOf(machines)), undefined, 'one machine keeps all its members');
     for (const i of [2, 3]) {
@@ -147,7 +151,7 @@ await t.test('a damaged entry invalidates the whole list', async (t) => {
     t.throws(() => decodeMachines({ ...data, '192.0.2.3': text }), /invalid entry "192.0.2.3"/u, text);
 });
 
-const optionsIn = (dataDir: string): ClusterOptions => ({
+const optionsIn = (dataDir: string): SavedOptions => ({
   ...defaultOptions,
   dataDir,
   runtime: 'containerd',
@@ -175,7 +179,7 @@ await t.test('the saved list decides which members run here, until a restore for
 await t.test("the admin kubeconfig has a context for each machine, and keeps the user's own", async (t) => {
   const options = optionsIn(t.testdir());
   const path = join(options.dataDir, 'admin.kubeconfig');
-  const ensure = async (machines: readonly Machine[]): Promise<void> =>
+  const ensure = async (machines: readonly ListedMachine[]): Promise<void> =>
     await ensureClusterPki(pkiOptions(describeCluster({ ...options, machines: listOf(machines) })));
   const read = () =>
     decodeYaml(readFileSync(path, 'utf8')).value as Record<'clusters' | 'contexts', { name: string }[]>;
@@ -233,7 +237,7 @@ await t.test("a machine refuses to start with options or keys that conflict with
     /--etcd-servers: /u,
   );
   for (const name of ['ca.crt', 'ca.key']) rmSync(join(options.dataDir, 'pki', 'etcd', name));
-  t.throws(() => checkMachine(options), /etcd.ca.key is missing; copy it/u);
+  t.throws(() => checkMachine(placeCluster(options)), /etcd.ca.key is missing; copy it/u);
 });
 
 await t.test(

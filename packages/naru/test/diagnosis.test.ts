@@ -8,11 +8,11 @@ import { completeCommands, pathWord } from '../src/base/shell.ts';
 import { requireAddress } from '../src/host/port-conflict.ts';
 import type { ProcessStatus } from '../src/supervisor/processes/managed-process.ts';
 import { boundLog, lastErrorIn, LOG_BYTES_MAX, readLastError } from '../src/state/log-files.ts';
-import { explain, type Finding } from '../src/supervisor/diagnosis.ts';
+import { explain, type Symptom } from '../src/supervisor/diagnosis.ts';
 
 const names = ['kv-1', 'kv-2', 'kv-3', 'apiserver-1', 'apiserver-2', 'ingress', 'containerd-1', 'kubelet-1'];
 
-function explained(failing: Readonly<Record<string, Partial<ProcessStatus & Finding>>>): readonly string[] {
+function explained(failing: Readonly<Record<string, Partial<ProcessStatus & Symptom>>>): readonly string[] {
   const all = names.map((name): ProcessStatus => {
     const role = name.replace(/-\d$/u, '');
     const node = ['containerd', 'kubelet'].includes(role) ? { node: 'node-1' } : {};

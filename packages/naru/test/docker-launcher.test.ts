@@ -12,8 +12,8 @@ import { missingForDocker } from '../src/places/docker/requirements.ts';
 import { root } from '../src/base/installation.ts';
 import { imageArchitecture } from '../src/host/images/built-in-images.ts';
 import { imageArchive } from '../src/host/images/oci-archive.ts';
+import { saveOptions } from '../src/machine/saved-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 const NAME = 'naru-0123abcd';

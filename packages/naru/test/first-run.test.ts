@@ -7,8 +7,7 @@ import t from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
 import { runProgram } from '@naru/testkit';
 import { commandFile, invocation, root } from '../src/base/installation.ts';
-import { runtimeNotice } from '../src/supervisor/start-banner.ts';
-import { specOf } from '../src/spec/cluster-spec.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 
 const dir = await mkdtemp(join(tmpdir(), 'naru-first-run-'));
@@ -56,9 +55,9 @@ await t.test('no message, dashboard page or example tells users to run naru with
 
 await t.test('the banner names the runtime, and low ports only where they cannot be bound', (t) => {
   const notice = (runtime: 'process' | 'hollow' | 'containerd', lowestPort: number): string =>
-    runtimeNotice(specOf({ ...defaultOptions, dataDir: dir, runtime, imageAdvice: 'run: COMMAND' }), {
-      lowestPort,
-    }).join('\n');
+    describeCluster({ ...defaultOptions, dataDir: dir, runtime, imageAdvice: 'run: COMMAND' })
+      .nodes.notice(lowestPort)
+      .join('\n');
   t.match(notice('process', 1024), /^Runtime: process\..*run: COMMAND\n.*below 1024 .*port_start=53$/su);
   t.match(notice('process', 53), /run: COMMAND$/u);
   t.match(notice('hollow', 1024), /^Runtime: hollow\..*run: COMMAND$/su);

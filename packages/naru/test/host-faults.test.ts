@@ -3,9 +3,9 @@ import type { Node } from '@naru/api';
 import { describeConditions } from '../src/health/node-state.ts';
 import { heartbeatsFromNow } from '../src/health/readiness.ts';
 import { HostKeeper } from '../src/host/host-keeper.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
 import { diskThresholdArgs } from '../src/spec/disk-threshold.ts';
 import { configure, type ProcessSpec } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 
 const GB = 1e9;
 

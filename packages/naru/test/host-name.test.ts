@@ -1,9 +1,10 @@
 import t from '@naru/testkit/tap';
-import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import type { SavedOptions } from '../src/machine/saved-options.ts';
+import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 
-function hostsFlag(options: Partial<ClusterOptions>): string | undefined {
+function hostsFlag(options: Partial<SavedOptions>): string | undefined {
   const { processes } = describeCluster({ ...defaultOptions, dataDir: '/data', ...options });
   return flagValue(processes.find(({ role }) => role === 'cluster-dns')?.args ?? [], 'hosts');
 }

@@ -2,17 +2,17 @@
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { ownCluster } from '../src/places/operations/tokens.ts';
-import type { ChosenOptions, ClusterOptions } from '../src/spec/options.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import { resolveOptions, saveOptions, type SavedOptions } from '../src/machine/saved-options.ts';
+import { validateOptions } from '../src/machine/validate-options.ts';
+import type { Optional } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { validateOptions } from '../src/spec/validate-options.ts';
-import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const home = t.testdir();
 const machine = { name: 'server', address: '192.0.2.10', labels: [] };
-const optionsOf = async (chosen: ChosenOptions = {}, name = 'new'): Promise<ClusterOptions> =>
+const optionsOf = async (chosen: Optional<SavedOptions> = {}, name = 'new'): Promise<SavedOptions> =>
   await resolveOptions(join(home, name), { hostNode: true, listen: '0.0.0.0', machine, ...chosen });
-const validate = (options: ClusterOptions): void =>
+const validate = (options: SavedOptions): void =>
   validateOptions(options, { kv: false, endpoint: false, registryFlag: undefined });
 
 await t.test('the host is the only node, and the kernel carries its Services', async (t) => {
@@ -30,7 +30,7 @@ await t.test('the host is the only node, and the kernel carries its Services', a
   t.equal(flag('cluster-dns', 'forward'), '/etc/resolv.conf');
   t.equal(flag('cluster-dns', 'allowed-clients'), `${topology.podCidr},127.0.0.1/32,${machine.address}/32`);
   t.equal(flag('cluster-dns', 'hosts'), `host.naru.internal=${machine.address}`);
-  const { server, network } = ownCluster(topology);
+  const { server, network } = ownCluster(topology, { env: {}, print: () => undefined });
   t.equal(server, `https://${machine.address}:6443`);
   t.same([network.nodeCidr, network.nodeGateway], [undefined, undefined], 'workers need no route to container nodes');
 });

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { chooseHostRuntime } from '../src/nodes/host/runtime-checks.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import { resolveOptions, saveOptions } from '../src/machine/saved-options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'naru-host-runtime-'));

@@ -2,21 +2,22 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { root } from '../src/base/installation.ts';
-import { findImageRuntime, imageAdvice } from '../src/nodes/image-advice.ts';
+import { adviseOtherRuntime, findImageRuntime } from '../src/nodes/image-advice.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import type { SavedOptions } from '../src/machine/saved-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 
 const naru = join(root, 'bin', 'naru.mjs');
 const context = { cwd: root, dataDir: join(root, '.naru'), env: {} };
 
 await t.test('a cluster without images is given a complete command for a runtime of this host', async (t) => {
   t.equal(
-    imageAdvice(defaultOptions, context, () => ({ name: 'containerd', isInstalled: true })),
+    adviseOtherRuntime(defaultOptions.portBase, context, () => ({ name: 'containerd', isInstalled: true })),
     `To run images, stop this cluster and run: ${naru} up --runtime containerd --egress --data-dir .naru-images`,
   );
   t.equal(
-    imageAdvice({ runtime: 'hollow', portBase: 7000 }, { ...context, dataDir: '/my data/a' }, () => ({
+    adviseOtherRuntime(7000, { ...context, dataDir: '/my data/a' }, () => ({
       name: 'docker',
       isInstalled: false,
     })),
@@ -35,13 +36,16 @@ await t.test('without the programs of container nodes, Docker is chosen if it is
 });
 
 await t.test('container nodes get advice only without egress', async (t) => {
-  const options = { ...defaultOptions, runtime: 'containerd' } as const;
-  t.match(
-    imageAdvice(options, { ...context, dataDir: '/a' }),
-    /no egress.* run: \S+\/bin\/naru\.mjs up --egress --data-dir \/a$/u,
-  );
-  t.equal(imageAdvice({ ...options, egress: true }, context), undefined);
-  t.equal(imageAdvice({ ...options, runtime: 'remote' }, context), undefined);
+  const adviceFor = (more: Partial<SavedOptions>): string | undefined =>
+    describeCluster({ ...defaultOptions, dataDir: '/a', runtime: 'containerd', ...more }).nodes.adviseOnImages?.({
+      ...context,
+      dataDir: '/a',
+    });
+  t.match(adviceFor({}), /no egress.* run: \S+\/bin\/naru\.mjs up --egress --data-dir \/a$/u);
+  t.equal(adviceFor({ egress: true }), undefined);
+  t.equal(adviceFor({ runtime: 'remote' }), undefined);
+  const machine = { name: 'b', address: '192.0.2.11', labels: [] };
+  t.equal(adviceFor({ machine, nodes: 1, egress: false }), undefined, 'a joined control-plane machine pulls images');
 });
 
 await t.test('the advice is passed to the components that show it', async (t) => {

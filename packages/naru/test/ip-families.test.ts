@@ -1,15 +1,14 @@
-import { familyOf, splitDualStack } from '@naru/api';
 import t, { containing } from '@naru/testkit/tap';
-import { describeCompose } from '../src/spec/compose-cluster.ts';
+import { familyOf, splitDualStack } from '@naru/api';
+import { describeCluster, describeWorker } from '../src/machine/describe-machine.ts';
+import { resolveOptions, saveOptions, type SavedOptions } from '../src/machine/saved-options.ts';
+import { validateOptions } from '../src/machine/validate-options.ts';
+import { describeCompose } from '../src/places/compose/compose-cluster.ts';
 import { sharedNetwork } from '../src/spec/container-network.ts';
-import { describeJoinedNode } from '../src/spec/joined-node.ts';
-import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue, type ProcessSpec } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { validateOptions } from '../src/spec/validate-options.ts';
-import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
-const optionsOf = (more: Partial<ClusterOptions>): ClusterOptions => ({ ...defaultOptions, dataDir: '/d', ...more });
+const optionsOf = (more: Partial<SavedOptions>): SavedOptions => ({ ...defaultOptions, dataDir: '/d', ...more });
 const given = { kv: false, endpoint: false, registryFlag: undefined };
 const modes = { ipv4: ['IPv4'], ipv6: ['IPv6'], dual: ['IPv4', 'IPv6'] } as const;
 
@@ -40,7 +39,7 @@ await t.test(
         machine: describeCluster(
           optionsOf({ ipFamily, runtime: 'containerd', machine, listen: lan.address, listenIpv6: ipv6 }),
         ),
-        joined: describeJoinedNode(joined),
+        joined: describeWorker(joined),
         compose: describeCompose({ dataDir: '/d', nodes: 'images', address: lan.address, ipv6Address: ipv6, ipFamily }),
       };
       const wrong = Object.entries(placements).flatMap(([placement, { processes }]) =>

@@ -11,16 +11,16 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import t from '@naru/testkit/tap';
 import { kubeconfigTls, readKubeconfig, type Kubeconfig } from '@naru/component';
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
 import { kubeconfigOf } from '@naru/embedded/kubeconfig';
-import t from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import { saveOptions } from '../src/machine/saved-options.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 const read = (path: string): Required<Kubeconfig> => decodeYaml(readFileSync(path)).value as Required<Kubeconfig>;

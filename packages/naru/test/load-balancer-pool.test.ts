@@ -1,15 +1,16 @@
 import t from '@naru/testkit/tap';
 import { parseCidr, type Cidr } from '@naru/api';
-import { withCheckedPool } from '../src/spec/load-balancer-pool.ts';
-import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { describeCluster, placeCluster } from '../src/machine/describe-machine.ts';
+import { checkedPool } from '../src/machine/load-balancer-pool.ts';
+import type { SavedOptions } from '../src/machine/saved-options.ts';
+import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 
-const base: ClusterOptions = { ...defaultOptions, dataDir: '/data', runtime: 'containerd', listen: '192.0.2.10' };
+const base: SavedOptions = { ...defaultOptions, dataDir: '/data', runtime: 'containerd', listen: '192.0.2.10' };
 const networksOf = (address: string): readonly Cidr[] =>
   address === base.listen ? [parseCidr(`${address}/24`) as Cidr] : [];
-const check = (loadBalancerPool: string, more: Partial<ClusterOptions> = {}): string | undefined =>
-  withCheckedPool({ ...base, loadBalancerPool, ...more }, networksOf).loadBalancerPool;
+const check = (loadBalancerPool: string, more: Partial<SavedOptions> = {}): string | undefined =>
+  checkedPool(placeCluster({ ...base, loadBalancerPool, ...more }), networksOf);
 
 await t.test('a valid pool is saved without the network and broadcast addresses', (t) => {
   t.equal(check('192.0.2.64/28, 192.0.2.100-192.0.2.110,192.0.2.7'), '192.0.2.64/28,192.0.2.100-192.0.2.110,192.0.2.7');
@@ -21,7 +22,7 @@ await t.test('a valid pool is saved without the network and broadcast addresses'
 await t.test('an invalid pool is refused with the reason', (t) => {
   const machine = (address: string) => ({ name: address, address, server: '', members: [] });
   const pool = '192.0.2.64/28';
-  const cases: readonly [string, Partial<ClusterOptions>, RegExp][] = [
+  const cases: readonly [string, Partial<SavedOptions>, RegExp][] = [
     ...[
       'lan',
       '192.0.2.65/28',
@@ -29,7 +30,7 @@ await t.test('an invalid pool is refused with the reason', (t) => {
       '192.0.2.20-30',
       '2001:db8::/120',
       '192.0.2.1-192.0.2.2-192.0.2.3',
-    ].map((text): [string, Partial<ClusterOptions>, RegExp] => [text, {}, /must be an IPv4 CIDR/u]),
+    ].map((text): [string, Partial<SavedOptions>, RegExp] => [text, {}, /must be an IPv4 CIDR/u]),
     ['192.0.2.250-192.0.3.5', {}, /must be within 192\.0\.2\.0\/24/u],
     ['192.0.2.8/29', {}, /must not contain 192\.0\.2\.10,/u],
     [

@@ -8,8 +8,8 @@ import t, { type Test } from '@naru/testkit/tap';
 import { imageArchitecture } from '../src/host/images/built-in-images.ts';
 import { ImageArchive } from '../src/host/images/image-archive.ts';
 import { imageArchive } from '../src/host/images/oci-archive.ts';
+import { saveOptions } from '../src/machine/saved-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 const architecture = imageArchitecture();

@@ -1,21 +1,22 @@
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
+import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
-import t from '@naru/testkit/tap';
-import { memoryFlags } from '../src/places/compose/component-service.ts';
 import { diskBackedDir, memoryLimitBytes, OomKills } from '@naru/node/machine-memory';
+import { memoryFlags } from '../src/places/compose/component-service.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import type { SavedOptions } from '../src/machine/saved-options.ts';
+import { describeCompose } from '../src/places/compose/compose-cluster.ts';
 import { nodeFlagsOf } from '../src/host/processes/component-command.ts';
 import { ManagedProcess } from '../src/supervisor/processes/managed-process.ts';
-import { describeCompose } from '../src/spec/compose-cluster.ts';
 import { budgetArgs, describeMemoryShortage, memoryBudgetBytes } from '../src/spec/memory-budget.ts';
-import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
-import { describeCluster } from '../src/spec/topology.ts';
+import { defaultOptions } from '../src/spec/options.ts';
 import { describeOomKills, explain } from '../src/supervisor/diagnosis.ts';
 
 const MIB = 2 ** 20;
 const compact = { compact: true, kv: 1, apiservers: 1, nodes: 1 } as const;
-const processesOf = (options: Partial<ClusterOptions>) =>
+const processesOf = (options: Partial<SavedOptions>) =>
   describeCluster({ ...defaultOptions, dataDir: '/data', ...options }).processes;
 const inMib = (args: readonly string[]): readonly string[] =>
   [...new Set(args)].map((arg) => arg.replace(/=(\d+)/u, (_, bytes) => ` ${Math.floor(Number(bytes) / MIB)}`));
@@ -34,7 +35,7 @@ await t.test('the memory limit is the lowest of the machine, the cgroup and its 
 });
 
 await t.test('the budget follows the limit and the number of copies, and explicit flags win', async (t) => {
-  const flags = (limitMib: number, options: Partial<ClusterOptions> = {}): readonly string[] => {
+  const flags = (limitMib: number, options: Partial<SavedOptions> = {}): readonly string[] => {
     const processes = processesOf(options);
     return inMib(processes.flatMap((spec) => budgetArgs(spec, memoryBudgetBytes(processes, limitMib * MIB))));
   };

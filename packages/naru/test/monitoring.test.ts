@@ -19,10 +19,9 @@ import {
   REVIEW_WAIT_MS,
   ScrapeAccess,
 } from '../src/supervisor/services/monitoring/scrape-access.ts';
-import { metricsUrlOf } from '../src/spec/process-spec.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { flagValue } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
+import { flagValue, metricsUrlOf } from '../src/spec/process-spec.ts';
 
 const logger = silentLogger();
 const ca = await TestAuthority.create('cluster');

@@ -1,13 +1,13 @@
-import { parseFlags } from '@naru/component';
 import t from '@naru/testkit/tap';
+import { parseFlags } from '@naru/component';
 import { joinCommand } from '../src/cli/node-commands.ts';
-import { describeCompose } from '../src/spec/compose-cluster.ts';
-import { describeJoinedNode } from '../src/spec/joined-node.ts';
+import { describeCluster, describeWorker } from '../src/machine/describe-machine.ts';
+import { saveMachine } from '../src/machine/saved-machine.ts';
+import { readJoinOptions } from '../src/machine/saved-options.ts';
+import { describeCompose } from '../src/places/compose/compose-cluster.ts';
 import { optionsOfFlags, optionsOfVariables } from '../src/spec/option-rows.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import type { ProcessSpec } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { readJoinOptions, saveJoinOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 const nodeCapacity = 'cpu=2,example.com/gpu=1';
@@ -26,8 +26,8 @@ const capacityFlags = ({ processes }: { readonly processes: readonly ProcessSpec
 await t.test('an option reaches the kubelets under `naru up`, `naru join` and Compose', async (t) => {
   const dataDir = t.testdir();
   t.strictSame(capacityFlags(describeCluster({ ...defaultOptions, dataDir, nodeCapacity })), [flag, flag]);
-  await saveJoinOptions({ ...node, dataDir, ...optionsOfFlags(parseFlags(joinCommand.flags, [flag])) });
-  t.strictSame(capacityFlags(describeJoinedNode((await readJoinOptions(dataDir)) ?? node)), [flag]);
+  await saveMachine(describeWorker({ ...node, dataDir, ...optionsOfFlags(parseFlags(joinCommand.flags, [flag])) }));
+  t.strictSame(capacityFlags(describeWorker((await readJoinOptions(dataDir)) ?? node)), [flag]);
   const env = { NARU_NODE_CAPACITY: nodeCapacity };
   t.strictSame(capacityFlags(describeCompose({ dataDir, nodes: 'processes', address: '127.0.0.1', env })), [
     flag,
@@ -37,7 +37,7 @@ await t.test('an option reaches the kubelets under `naru up`, `naru join` and Co
 
 await t.test('--extra-config replaces the flag that an option sets', async (t) => {
   const options = { ...node, nodeCapacity, extraConfig: ['kubelet.node-capacity=pods=3'] };
-  for (const machine of [describeJoinedNode(options), describeCluster({ ...defaultOptions, ...options, nodes: 1 })])
+  for (const machine of [describeWorker(options), describeCluster({ ...defaultOptions, ...options, nodes: 1 })])
     t.strictSame(capacityFlags(machine), ['--node-capacity=pods=3']);
 });
 

@@ -1,6 +1,8 @@
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
-import { readJoinOptions, resolveOptions, saveJoinOptions, saveOptions } from '../src/state/saved-options.ts';
+import { describeWorker } from '../src/machine/describe-machine.ts';
+import { saveMachine } from '../src/machine/saved-machine.ts';
+import { readJoinOptions, resolveOptions, saveOptions } from '../src/machine/saved-options.ts';
 
 const cluster = { portBase: 6440, kv: 1, apiservers: 1, nodes: 0, runtime: 'hollow' } as const;
 const network = { podCidr: '10.0.0.0/16', serviceCidr: '10.1.0.0/16', loadBalancerCidr: '', dnsServiceIp: '10.1.0.10' };
@@ -33,6 +35,6 @@ await t.test('saved options load again, with unknown and null fields too', async
   t.match(await resolveOptions(options.dataDir, {}), options);
   const joined = { ...node, dataDir: join(dir, 'node') };
   t.equal(await readJoinOptions(joined.dataDir), undefined);
-  await saveJoinOptions(joined);
+  await saveMachine(describeWorker(joined));
   t.strictSame(await readJoinOptions(joined.dataDir), joined);
 });

@@ -1,8 +1,8 @@
+import t from '@naru/testkit/tap';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster } from '@naru/naru';
-import t from '@naru/testkit/tap';
 import { refusedWorkloads } from '../src/supervisor/services/nodes/refused-workloads.ts';
-import { describeCompose } from '../src/spec/compose-cluster.ts';
+import { describeCompose } from '../src/places/compose/compose-cluster.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 
 const podSpec = (image: string, fields: object = { command: ['true'] }): object => ({

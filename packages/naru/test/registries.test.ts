@@ -6,9 +6,9 @@ import { parseRegistryFlags, registryFlags } from '../src/cli/registry-flags.ts'
 import { containerdConfig } from '../src/host/containerd/containerd-config.ts';
 import { withDropIn } from '../src/host/containerd/containerd-drop-in.ts';
 import { authConfigs, hostsFiles, localRegistry, loopbackPorts } from '../src/host/registries/registry-hosts.ts';
+import { optionChanges } from '../src/machine/option-changes.ts';
 import { clusterObjects } from '../src/membership/joining/cluster-objects.ts';
 import { sharedNetwork } from '../src/spec/container-network.ts';
-import { optionChanges } from '../src/spec/option-changes.ts';
 import type { RegistryOptions } from '../src/spec/options.ts';
 
 const ca = await CertificateAuthority.create('ca', Date.now());

@@ -6,13 +6,14 @@ import t, { containing } from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { slow } from '@naru/testkit/scale';
 import { builtInImages } from '../src/host/images/built-in-images.ts';
+import { describeCluster, describeWorker } from '../src/machine/describe-machine.ts';
+import { saveMachine } from '../src/machine/saved-machine.ts';
+import { saveOptions } from '../src/machine/saved-options.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { certificateSubjects } from '../src/pki/pki-options.ts';
 import { files } from '../src/spec/data-dir-layout.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 import { claimDataDir } from '../src/state/data-dir.ts';
-import { saveJoinOptions, saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 /** @returns what it printed, with `D` for the data directory */
@@ -244,7 +245,9 @@ await t.test("a joined node's files are deleted, and its volumes and the user's 
     dnsServiceIp: '10.96.0.10',
   };
   const nodeName = `reset-test-${process.pid}`;
-  await saveJoinOptions({ dataDir, server: 'https://127.0.0.1:1', nodeName, nodeIp: '127.0.0.1', labels: [], network });
+  await saveMachine(
+    describeWorker({ dataDir, server: 'https://127.0.0.1:1', nodeName, nodeIp: '127.0.0.1', labels: [], network }),
+  );
   const own = ['admin.kubeconfig', 'node/local-volumes/pvc-1/file', 'node/package.json', 'pki/ca.key'];
   await write(dataDir, ...own, 'pki/ca.crt', 'kubelet.kubeconfig', 'bootstrap.kubeconfig', 'kube-proxy.kubeconfig');
   await write(dataDir, 'node/pki/kubelet.crt', 'containerd/root/content', 'logs/kubelet.log');

@@ -2,10 +2,10 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
+import { optionChanges } from '../src/machine/option-changes.ts';
+import { resolveOptions, saveOptions } from '../src/machine/saved-options.ts';
 import { givenExtraConfig, mergeExtraConfig } from '../src/spec/extra-config.ts';
-import { optionChanges } from '../src/spec/option-changes.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const parse = (...values: readonly string[]): readonly string[] | undefined =>
   givenExtraConfig(values.map((value) => ({ name: 'extra-config', value })));

@@ -8,13 +8,13 @@ import t, { containing, type Test } from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
+import { describeCluster } from '../src/machine/describe-machine.ts';
 import { NodeClient } from '../src/membership/joining/node-client.ts';
 import { awaitServer } from '../src/membership/joining/server-outage.ts';
 import { knownServers, saveServers, ServerTracker } from '../src/membership/joining/server-tracker.ts';
 import { encodeMachines } from '../src/spec/machines.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 
 const listOf = (...servers: readonly string[]): Readonly<Record<string, string>> =>
   encodeMachines(servers.map((server, i) => ({ name: `m${i}`, address: `192.0.2.${i + 1}`, server, members: [] })));

@@ -1,15 +1,15 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { silentLogger } from '@naru/component';
 import t from '@naru/testkit/tap';
+import { silentLogger } from '@naru/component';
 import { reservePortBase } from '../src/library/port-base.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import { resolveOptions, saveOptions } from '../src/machine/saved-options.ts';
+import { validateOptions } from '../src/machine/validate-options.ts';
+import { autoscaledNodes } from '../src/nodes/shared-nodes.ts';
 import type { ChosenOptions } from '../src/spec/options.ts';
-import { sharedNodesAddress } from '../src/spec/placement.ts';
 import { KUBELET_HEALTH_PORT } from '../src/spec/ports.ts';
 import { flagValue, registeredNodes } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { validateOptions } from '../src/spec/validate-options.ts';
-import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 import { Supervisor } from '../src/supervisor/supervisor.ts';
 
 const given = { kv: false, endpoint: false, registryFlag: undefined };
@@ -94,7 +94,7 @@ await t.test("startCluster skips a port base whose shared nodes' address is in u
   {
     using first = await reservePortBase(nodes);
     taken = first.portBase;
-    await once(other.listen(KUBELET_HEALTH_PORT, sharedNodesAddress({ portBase: taken })), 'listening');
+    await once(other.listen(KUBELET_HEALTH_PORT, autoscaledNodes({ portBase: taken }).address), 'listening');
   }
   using second = await reservePortBase(nodes);
   t.not(second.portBase, taken);

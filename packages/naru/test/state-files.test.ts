@@ -21,18 +21,19 @@ import t, { containing } from '@naru/testkit/tap';
 import { scaled, slow } from '@naru/testkit/scale';
 import { pingGroupRange, writeCniConfig } from '../src/host/containerd/cni-config.ts';
 import { cniTemplate } from '../src/host/containerd/containerd-config.ts';
-import { checkIdentityFiles } from '../src/membership/joining/identity-check.ts';
-import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
-import { ensureClusterPki, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
-import { killLeftovers, processStartTime, writeProcessTable } from '../src/host/processes/process-table.ts';
+import { describeWorker } from '../src/machine/describe-machine.ts';
+import { saveMachine } from '../src/machine/saved-machine.ts';
 import {
   lastGoodJoinOptions,
   lastGoodOptions,
   readJoinOptions,
   resolveOptions,
-  saveJoinOptions,
   saveOptions,
-} from '../src/state/saved-options.ts';
+} from '../src/machine/saved-options.ts';
+import { checkIdentityFiles } from '../src/membership/joining/identity-check.ts';
+import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
+import { ensureClusterPki, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
+import { killLeftovers, processStartTime, writeProcessTable } from '../src/host/processes/process-table.ts';
 import { watchCredentials } from '../src/store/cluster-access.ts';
 import { readDuringRenewals } from './renewal-race.ts';
 
@@ -177,7 +178,7 @@ await t.test('a joined node names a damaged file that only joining again restore
 await t.test('a damaged options file names its last good copy, which still lets the cluster be stopped', async (t) => {
   const [cluster, joined] = [newDir(), newDir()];
   await saveOptions(await resolveOptions(cluster, { portBase: 7000 }));
-  await saveJoinOptions({ ...node, dataDir: joined });
+  await saveMachine(describeWorker({ ...node, dataDir: joined }));
   const table = [
     [join(cluster, 'cluster.json'), () => resolveOptions(cluster, {}), () => lastGoodOptions(cluster)],
     [join(joined, 'node.json'), () => readJoinOptions(joined), () => lastGoodJoinOptions(joined)],

@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { freePort, reservePortBase, startStore } from '@naru/testkit';
 import { openStoreRecord } from '../src/places/local/store-preflight.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import type { ControlPlane } from '../src/machine/machine.ts';
+import { saveMachine } from '../src/machine/saved-machine.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster, type ControlPlane } from '../src/spec/topology.ts';
-import { saveOptions } from '../src/state/saved-options.ts';
 import { prepareMember } from '../src/store/member-launch.ts';
 import { StoreRecord } from '../src/store/store-record.ts';
 import { runCommand } from './run-command.ts';
@@ -21,7 +22,7 @@ async function stoppedCluster(
 ): Promise<ControlPlane> {
   const dataDir = t.testdir();
   const topology = describeCluster({ ...defaultOptions, dataDir, portBase: ports.portBase });
-  await saveOptions(topology.options);
+  await saveMachine(topology);
   for (const name of names.filter((each) => !wiped.includes(each))) {
     mkdirSync(join(dataDir, name, 'member', 'wal'), { recursive: true });
     writeFileSync(join(dataDir, name, 'member', 'wal', '0.wal'), '');

@@ -1,8 +1,8 @@
 import t from '@naru/testkit/tap';
 import { storeAdvice } from '../src/places/operations/store-state.ts';
 import type { CommandContext } from '../src/base/terminal.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster } from '../src/spec/topology.ts';
 import type { StoreStatus } from '../src/store/store-status.ts';
 
 function adviceWith(up: readonly string[], silent: readonly string[] = []): readonly string[] {

@@ -3,12 +3,11 @@ import { createServer, type Server } from 'node:net';
 import t from '@naru/testkit/tap';
 import { reservePortBase } from '@naru/testkit';
 import { describePortConflict } from '../src/host/port-conflict.ts';
-import type { ClusterOptions } from '../src/spec/options.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import { resolveOptions, saveOptions, type SavedOptions } from '../src/machine/saved-options.ts';
 import { parseExtraConfig } from '../src/spec/process-spec.ts';
-import { describeCluster } from '../src/spec/topology.ts';
-import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
-const options: ClusterOptions = {
+const options: SavedOptions = {
   dataDir: '/data',
   portBase: 6440,
   kv: 3,
@@ -27,7 +26,7 @@ await t.test('the default cluster has 14 processes, and serves the API on port 6
   );
   t.equal(topology.server, 'https://127.0.0.1:6443');
   t.equal(new Set(topology.processes.map(({ healthUrl }) => healthUrl)).size, 13, 'only the apiservers share a port');
-  t.same(describeCluster(options), topology, 'the same options describe the same cluster');
+  t.same(describeCluster(options).processes, topology.processes, 'the same options describe the same processes');
 });
 
 await t.test('--extra-config adds or overrides the flags of a component', async (t) => {

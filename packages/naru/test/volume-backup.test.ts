@@ -22,8 +22,10 @@ import { encodeArchive, readArchive, writeVerified } from '../src/backups/backup
 import { readKeys } from '../src/backups/cluster-keys.ts';
 import { checkVolumeTargets, findVolumes, restoreVolumes } from '../src/backups/volume-backup.ts';
 import type { CommandContext } from '../src/base/terminal.ts';
+import { describeCluster } from '../src/machine/describe-machine.ts';
+import type { SavedOptions } from '../src/machine/saved-options.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
-import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { defaultOptions } from '../src/spec/options.ts';
 import { adoptVolumes, changeDiskVolumes } from '../src/state/volume-directories.ts';
 
 const home = t.testdir({ snapshot: 'store' });
@@ -40,7 +42,7 @@ await ensureClusterPki({
   nodes: [],
 });
 
-function machineAt(name: string): ClusterOptions & { readonly own: string; readonly disk: string } {
+function machineAt(name: string): SavedOptions & { readonly own: string; readonly disk: string } {
   const [dataDir, localVolumeDir] = [join(home, name, 'data'), join(home, name, 'disk')];
   mkdirSync(localVolumeDir, { recursive: true });
   const [own, disk] = [join(dataDir, 'node-1', 'local-volumes'), join(localVolumeDir, 'naru-volumes')];
@@ -52,11 +54,11 @@ function put(volume: string, data: string | Buffer): void {
   writeFileSync(join(volume, 'file'), data, { mode: 0o640 });
 }
 
-async function backUp(options: ClusterOptions, env = process.env): Promise<string> {
+async function backUp(options: SavedOptions, env = process.env): Promise<string> {
   const file = `${options.dataDir}.tar`;
   const configuration = { options: undefined, keys: await readKeys(pki), files: [] };
   await pipeline(
-    encodeArchive(configuration, join(home, 'snapshot'), findVolumes(options, { ...context, env })),
+    encodeArchive(configuration, join(home, 'snapshot'), findVolumes(describeCluster(options), { ...context, env })),
     createWriteStream(file),
   );
   return file;
@@ -76,7 +78,7 @@ await t.test('a restore brings back the missing volumes of both places, and keep
   t.throws(() => checkVolumeTargets(volumes, { ...target, localVolumeDir: join(home, 'absent') }), /mount that disk/u);
 
   for (const name of ['pvc-b', 'pvc-moved']) put(join(target.disk, name), 'newer');
-  await restoreVolumes(file, target, context);
+  await restoreVolumes(file, describeCluster(target), context);
   const read = (...path: readonly string[]): string => readFileSync(join(...path, 'file'), 'utf8');
   t.same([readdirSync(target.own), read(target.own, 'pvc-a')], [['pvc-a'], 'pvc-a']);
   t.same(
@@ -88,7 +90,7 @@ await t.test('a restore brings back the missing volumes of both places, and keep
   t.equal(printed.filter((line) => line.startsWith('kept the volume')).length, 2);
 
   renameSync(source.disk, `${source.disk}.unmounted`);
-  t.throws(() => findVolumes(source, context), /does not exist; mount its disk/u);
+  t.throws(() => findVolumes(describeCluster(source), context), /does not exist; mount its disk/u);
 });
 
 await t.test('status 1 of tar is a warning only if the archive is complete', async (t) => {
@@ -134,7 +136,7 @@ await t.test('a large volume is stored in pieces, which tar can join and which m
   put(join(source.disk, 'pvc-a'), data);
   put(join(source.disk, 'pvc-b'), 'next');
   const file = await backUp(source);
-  await restoreVolumes(file, target, context);
+  await restoreVolumes(file, describeCluster(target), context);
   t.ok(readFileSync(join(target.disk, 'pvc-a', 'file')).equals(data));
   t.equal(readFileSync(join(target.disk, 'pvc-b', 'file'), 'utf8'), 'next');
   const script = `tar -xOf ${file} volumes/disk/pvc-a | tar -x; mkdir all; cd all; tar -xf ${file}; find . -type f | sort -r | tar -cf ../reversed.tar -T -`;

@@ -18,9 +18,9 @@ import { basename } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { RefusedError } from '../base/errors.ts';
 import { asNodeStream, tarEntries } from '../base/tar-entries.ts';
-import { VOLUME_NAME } from '../spec/data-dir-layout.ts';
-import { decodeMachines, encodeMachines, type Machine } from '../spec/machines.ts';
-import { keyFiles, unusableKey, type ClusterKeys } from './cluster-keys.ts';
+import { keyFiles, VOLUME_NAME } from '../spec/data-dir-layout.ts';
+import { decodeMachines, encodeMachines, type ListedMachine } from '../spec/machines.ts';
+import { unusableKey, type ClusterKeys } from './cluster-keys.ts';
 
 const VERSION = 1;
 const MANIFEST = 'backup.json';
@@ -52,7 +52,7 @@ export interface Configuration {
   readonly keys: ClusterKeys;
   readonly files: readonly NamedFile[];
   /** The control plane's machines; none if it has not been opened to others. */
-  readonly machines?: readonly Machine[] | undefined;
+  readonly machines?: readonly ListedMachine[] | undefined;
   /** The names of the volumes, in an archive that was read. */
   readonly volumes?: readonly string[];
 }

@@ -1,5 +1,6 @@
 /** The schedule, file names and retention of scheduled backups. Pure. */
 import { dirname } from 'node:path';
+import { faults, notes, type Finding } from '../health/finding.ts';
 import type { BackupSettings } from '../spec/options.ts';
 import type { BackupRecord } from './backup-record.ts';
 
@@ -49,14 +50,14 @@ export function describeBackups(
   record: BackupRecord | undefined,
   settings: BackupSettings,
   nowMs: number,
-): readonly string[] {
-  if (settings.intervalMs === 0) return ['scheduled backups are off (--backup-interval 0)'];
+): readonly Finding[] {
+  if (settings.intervalMs === 0) return notes('scheduled backups are off (--backup-interval 0)');
   const { lastSuccess, lastFailure } = record ?? {};
   const ago = ({ timeMs }: { readonly timeMs: number }): string => `${formatSpan(nowMs - timeMs)} ago`;
   const waitMs = record === undefined || lastFailure !== undefined ? 0 : dueAtMs(record, settings, nowMs) - nowMs;
   const none = waitMs > 0 ? `none yet; the first is due in ${formatSpan(waitMs)}` : 'none yet';
   return [
-    ...(lastFailure === undefined ? [] : [`a backup failed ${ago(lastFailure)}: ${lastFailure.message}`]),
-    `last backup: ${lastSuccess === undefined ? none : `${ago(lastSuccess)} (${lastSuccess.file})`}`,
+    ...(lastFailure === undefined ? [] : faults(`a backup failed ${ago(lastFailure)}: ${lastFailure.message}`)),
+    ...notes(`last backup: ${lastSuccess === undefined ? none : `${ago(lastSuccess)} (${lastSuccess.file})`}`),
   ];
 }

@@ -4,17 +4,11 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { RefusedError } from '../base/errors.ts';
 import { isPair, parses, readPem, writePrivate, writePublic } from '../pki/pem-files.ts';
+import { authorities, keyFiles } from '../spec/data-dir-layout.ts';
 import { unusedSuffix } from '../store/restore-members.ts';
 
 /** PEM text, by path relative to the certificate directory. */
 export type ClusterKeys = ReadonlyMap<string, string>;
-
-const authorities = ['ca', 'etcd/ca', 'front-proxy-ca'] as const;
-export const keyFiles: readonly string[] = [
-  ...authorities.flatMap((name) => [`${name}.key`, `${name}.crt`]),
-  'sa.key',
-  'sa.pub',
-];
 
 /** Reads the key files that exist. */
 export async function readKeys(pki: string): Promise<ClusterKeys> {

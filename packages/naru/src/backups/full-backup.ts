@@ -5,8 +5,9 @@ import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
+import type { ControlPlane } from '../machine/machine.ts';
+import { optionsForBackup } from '../machine/restored-cluster.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import type { ControlPlane } from '../spec/topology.ts';
 import { replaceFile, takeSnapshot, withTemporaryFile, type BackupTarget } from '../store/take-backup.ts';
 import { encodeArchive, writeVerified, type Configuration } from './backup-archive.ts';
 import { readKeys, unusableKey } from './cluster-keys.ts';
@@ -14,7 +15,8 @@ import { readOptionFiles } from './option-files.ts';
 import { describeLackingClaims, describeMissingKeys, inspectSnapshot } from './snapshot-contents.ts';
 import { findVolumes } from './volume-backup.ts';
 
-async function readConfiguration({ options, pki }: ControlPlane, { remark }: CommandContext): Promise<Configuration> {
+async function readConfiguration(controlPlane: ControlPlane, { remark }: CommandContext): Promise<Configuration> {
+  const { options, pki } = controlPlane;
   const keys = await readKeys(pki);
   const unusable = unusableKey(keys);
   if (unusable !== undefined)
@@ -25,9 +27,8 @@ async function readConfiguration({ options, pki }: ControlPlane, { remark }: Com
   });
   // The options of a Compose cluster are in its Compose files.
   const hasOptions = existsSync(join(options.dataDir, files.cluster));
-  const saved = { ...options, machines: undefined, launcher: undefined, imageAdvice: undefined };
   const machines = options.machines && [options.machines.self, ...options.machines.others];
-  return { options: hasOptions ? `${JSON.stringify(saved, undefined, 2)}\n` : undefined, keys, files: named, machines };
+  return { options: hasOptions ? optionsForBackup(controlPlane) : undefined, keys, files: named, machines };
 }
 
 /** @param file undefined for stdout */
@@ -54,7 +55,7 @@ export async function takeFullBackup(
   context: CommandContext,
 ): Promise<void> {
   const { controlPlane, file, incompleteFile = `${file}.incomplete` } = options;
-  const volumes = options.hasVolumes === true ? findVolumes(controlPlane.options, context) : [];
+  const volumes = options.hasVolumes === true ? findVolumes(controlPlane, context) : [];
   await withTemporaryFile(context, async (snapshot) => {
     await takeSnapshot({ ...options, file: snapshot }, context);
     // After the snapshot, so that the encryption keys include those of all its objects.

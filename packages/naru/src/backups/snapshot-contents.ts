@@ -2,8 +2,9 @@
 import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { RefusedError } from '../base/errors.ts';
 import { boundClaims } from '../health/claims.ts';
+import { apiserverFlag } from '../machine/control-plane-processes.ts';
+import type { ControlPlane } from '../machine/machine.ts';
 import { ENCRYPTION_FLAG } from '../spec/extra-config.ts';
-import { apiserverFlag, type ControlPlane } from '../spec/topology.ts';
 import type { NamedFile } from './backup-archive.ts';
 import { readOptionFiles } from './option-files.ts';
 

@@ -11,6 +11,7 @@ import { syncDirectory, UsageError } from '@naru/component';
 import { BULK_TIMEOUT_MS, ProgramError, removeTree, runProgram, streamProgram } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
+import type { ControlPlane } from '../machine/machine.ts';
 import type { ClusterOptions } from '../spec/options.ts';
 import { createDiskVolumes, diskVolumesOf, volumesIn } from '../state/volume-directories.ts';
 import { readVolumes, type ArchivedVolume } from './backup-archive.ts';
@@ -19,7 +20,6 @@ const DISK = 'disk';
 /** ACLs travel as extended attributes, which have numeric IDs. `--acls` would store user names, even with `--numeric-owner`. */
 const TAR_FLAGS = ['--file=-', '--numeric-owner', '--xattrs', '--xattrs-include=*'];
 const END_OF_ARCHIVE = Buffer.alloc(1024);
-const NEEDS_ROOT = 'without root, the files of containers belong to other users';
 
 /** @param holder `node-N` or `disk` */
 const directoryOf = (holder: string, options: ClusterOptions): string =>
@@ -51,8 +51,8 @@ async function* pack(path: string, { env, remark }: CommandContext): AsyncGenera
 }
 
 /** This machine's volumes. Each is read only when its data is iterated. @throws UsageError or RefusedError */
-export function findVolumes(options: ClusterOptions, context: CommandContext): readonly ArchivedVolume[] {
-  if (options.rootless !== undefined) throw new UsageError(`--volumes: ${NEEDS_ROOT}`);
+export function findVolumes({ options, place }: ControlPlane, context: CommandContext): readonly ArchivedVolume[] {
+  if (place.whyNoVolumeBackup !== undefined) throw new UsageError(`--volumes: ${place.whyNoVolumeBackup}`);
   const disk = diskVolumesOf(options);
   if (disk !== undefined && !existsSync(disk)) throw new RefusedError(`${disk} does not exist; mount its disk`);
   const holders = [...globSync('node-+([0-9])', { cwd: options.dataDir }), ...(disk === undefined ? [] : [DISK])];
@@ -94,8 +94,13 @@ async function unpack(data: AsyncIterable<Buffer>, path: string): Promise<void> 
 }
 
 /** Restores the volumes that this machine lacks. One that exists is newer than the backup, and is never overwritten. */
-export async function restoreVolumes(file: string, options: ClusterOptions, context: CommandContext): Promise<void> {
-  if (options.rootless !== undefined) return context.remark(`warning: the volumes were not restored: ${NEEDS_ROOT}`);
+export async function restoreVolumes(
+  file: string,
+  { options, place }: ControlPlane,
+  context: CommandContext,
+): Promise<void> {
+  if (place.whyNoVolumeBackup !== undefined)
+    return context.remark(`warning: the volumes were not restored: ${place.whyNoVolumeBackup}`);
   for await (const { name, data } of readVolumes(file)) {
     const [holder, volume] = [dirname(name), basename(name)];
     const path = join(directoryOf(holder, options), volume);

@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { splitCommandLine } from '@naru/component';
 import { valueOf } from '../base/command-line.ts';
 import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
-import { lastGoodMachine } from '../state/saved-options.ts';
+import { lastGoodMachine } from '../machine/saved-machine.ts';
 import { command, type Command } from './command.ts';
 import { completionScript, shells } from './completion-scripts.ts';
 

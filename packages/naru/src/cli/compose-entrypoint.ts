@@ -12,23 +12,25 @@ import { containerdImages } from '../host/containerd/containerd-images.ts';
 import { addressesOf, dockerHostAddress, ipv6Beside } from '../host/host-addresses.ts';
 import { copyLoadedImages } from '../host/images/copy-loaded-images.ts';
 import { relayDns } from '../host/network/dns-relay.ts';
+import { nodeLabels } from '../machine/control-plane-processes.ts';
+import type { ControlPlane } from '../machine/machine.ts';
+import { savedWorker } from '../machine/saved-machine.ts';
+import { runDirOf } from '../nodes/host/host-node.ts';
+import { EVICTION_HARD } from '../nodes/node-processes.ts';
 import { runComponent, runDisabled } from '../places/compose/component-service.ts';
 import { readComposeIpFamily, readComposeNodes } from '../places/compose/compose-backend.ts';
+import { describeCompose, FRONT_SERVICE } from '../places/compose/compose-cluster.ts';
 import { runFront } from '../places/compose/front-service.ts';
 import { serveImageSocket, SOCKET_DIR, socketImages } from '../places/compose/image-socket.ts';
 import { runBackup, runRestore } from '../places/compose/restore-service.ts';
 import { declareHealthCheck, JOIN_FILE, waitForFiles } from '../places/compose/service-files.ts';
 import { isDisabled } from '../spec/addons.ts';
-import { describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { HOST_NAME } from '../spec/host-name.ts';
-import { runDirOf } from '../spec/host-node.ts';
 import { containerdSocket } from '../spec/host-runtime.ts';
 import { isForNodes, joinRows, optionsOfFlags, optionsOfVariables, passedSettings } from '../spec/option-rows.ts';
 import { ANY_ADDRESS, DNS_PORT, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
 import { overrideFlags, toArgs } from '../spec/process-spec.ts';
-import { EVICTION_HARD, nodeLabels, type ControlPlane } from '../spec/topology.ts';
-import { readJoinOptions } from '../state/saved-options.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { serviceCommand } from './cluster-commands.ts';
 import { joinCommand } from './node-commands.ts';
@@ -50,7 +52,7 @@ async function runPki(controlPlane: ControlPlane, { flags: given, context, naru 
   // Create the store record first: the members start as soon as the certificates exist.
   await new StoreRecord(controlPlane).initialize({ isNew: !existsSync(join(controlPlane.pki, 'ca.crt')) });
   // With process nodes the advertised address is fixed and pods may connect to it, so the certificate must cover it.
-  const advertised = options.runtime === 'process' ? [controlPlane.advertiseAddress ?? LOOPBACK] : [];
+  const advertised = controlPlane.nodes.pods === 'processes' ? [controlPlane.advertiseAddress ?? LOOPBACK] : [];
   const flags = toArgs({
     'data-dir': DATA_DIR,
     server: controlPlane.componentServer,
@@ -113,7 +115,7 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
   const values = parseFlags(joinCommand.flags, flags);
   const name = (values['node-name'] ?? hostname()).toLowerCase();
   await declareHealthCheck(`http://${LOOPBACK}:${KUBELET_HEALTH_PORT}/healthz`);
-  const saved = await readJoinOptions(resolve(context.cwd, values['data-dir']));
+  const saved = await savedWorker(resolve(context.cwd, values['data-dir']));
   // A node that has joined needs no token.
   if (saved === undefined && !(await waitForFiles([JOIN_FILE], context))) return 0;
   const ipFamily = readComposeIpFamily(dirname(JOIN_FILE));
@@ -125,7 +127,7 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
   await using relay = isDisabled('cluster-dns', options) ? await relayDns({ host, port: DNS_PORT }) : undefined;
   await writeFile(RESOLV_CONF, `nameserver ${relay === undefined ? dnsServiceIp : host}\n`);
   // A node joins again to learn that its cluster has become dual-stack.
-  const hasJoined = splitDualStack(saved?.network.podCidr).length >= familiesOf(ipFamily).length;
+  const hasJoined = splitDualStack(saved?.options.network.podCidr).length >= familiesOf(ipFamily).length;
   const credentials = hasJoined ? [] : (await readFile(JOIN_FILE, 'utf8')).trim().split(' ').slice(2);
   const [number] = /(?<!\d)\d+$/u.exec(name) ?? [];
   const defaults = toArgs({
@@ -160,7 +162,7 @@ export async function runComposeService(name: string, service: Service): Promise
   const ipFamily = readComposeIpFamily(DATA_DIR);
   const ipv6Address = ipFamily && ipv6Beside(address);
   const controlPlane = describeCompose({ dataDir: DATA_DIR, nodes, address, ipv6Address, ipFamily, env: context.env });
-  // The environment is valid, since there is a controlPlane.
+  // The environment is valid, since it describes a cluster.
   if (name === 'preflight') return 0;
   if (isAddon(name) && isDisabled(name, controlPlane.options)) return await runDisabled(name, context);
   if (name === 'pki') return await runPki(controlPlane, service);

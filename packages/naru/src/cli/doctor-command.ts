@@ -4,9 +4,10 @@ import { invocation, unsupportedSystem } from '../base/installation.ts';
 import { describeFirewalls } from '../host/network/other-firewalls.ts';
 import { chooseRanges, describeOverlaps } from '../host/network/route-overlaps.ts';
 import { missingRequirements, NOT_LINUX } from '../host/requirements.ts';
+import { describeCluster, reconfigure } from '../machine/describe-machine.ts';
+import { needsRootForDns } from '../nodes/process/process-nodes.ts';
 import { missingForDocker } from '../places/docker/requirements.ts';
 import { missingForLimits } from '../places/rootless/delegated-cgroup.ts';
-import { specOf } from '../spec/cluster-spec.ts';
 import { containerNetwork } from '../spec/container-network.ts';
 import { defaultOptions } from '../spec/options.ts';
 import { DNS_PORT } from '../spec/ports.ts';
@@ -32,16 +33,21 @@ function processNotes(): readonly string[] {
   const lowest = lowestBindablePort();
   return [
     'pods are host processes; images such as nginx do not run',
-    ...(lowest > DNS_PORT ? [`Service ports below ${lowest} refuse connections: ${allowPortCommand(DNS_PORT)}`] : []),
+    ...(needsRootForDns(lowest)
+      ? [`Service ports below ${lowest} refuse connections: ${allowPortCommand(DNS_PORT)}`]
+      : []),
   ];
 }
 
 /** How a new cluster would fit the host's routes and firewall. Without root, it depends on neither. */
 async function networkNotes(): Promise<readonly string[]> {
   if (process.getuid?.() !== 0) return [];
-  const { options, notes } = await chooseRanges({ ...defaultOptions, runtime: 'containerd', dataDir: '/' });
+  const cluster = describeCluster({ ...defaultOptions, runtime: 'containerd', dataDir: '/' });
+  const { options, notes } = await chooseRanges(cluster.options, cluster.nodes.routes);
   const firewalls = await describeFirewalls(containerNetwork(options).hostInterface, ['input', 'forward']);
-  return [...notes, ...(await describeOverlaps(specOf(options).nodes)), ...firewalls].map((line) => line.trim());
+  return [...notes, ...(await describeOverlaps(reconfigure(cluster, options).nodes.routes)), ...firewalls].map((line) =>
+    line.trim(),
+  );
 }
 
 async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagnosis> {

@@ -7,7 +7,7 @@ import { createToken, deleteToken, listTokens, type JoinableCluster } from '../p
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { joinOptionFlags, optionsOfFlags } from '../spec/option-rows.ts';
 import { cniModes } from '../spec/options.ts';
-import { kindOf } from '../state/saved-options.ts';
+import { kindOf } from '../state/data-dir.ts';
 import { command, dataDirFlag } from './command.ts';
 import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
 import { adoptFlag, hostRuntimeFlags, parseHostRuntimeFlags, parseStartFlags } from './start-flags.ts';

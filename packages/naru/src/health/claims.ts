@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isLocalVolume, localVolumeDirectories, wellKnownLabels, type PersistentVolume } from '@naru/api';
+import type { ControlPlane } from '../machine/machine.ts';
 import { flagValue } from '../spec/process-spec.ts';
-import type { ControlPlane } from '../spec/topology.ts';
 import { diskVolumesOf } from '../state/volume-directories.ts';
 
 interface Claim {
@@ -35,14 +35,14 @@ export function boundClaims(volumes: readonly PersistentVolume[]): readonly Clai
 /** Sorts out the claims of the default StorageClass that have no data on this machine. Hollow nodes never have any. */
 export function claimsWithoutData(
   volumes: readonly PersistentVolume[],
-  { options, processes }: ControlPlane,
+  { options, nodes, processes }: ControlPlane,
 ): {
   /** Those on this machine's nodes, each with the directory that is missing. */
   readonly lost: readonly (Claim & { readonly path: string })[];
   /** Those on other nodes. */
   readonly elsewhere: readonly Claim[];
 } {
-  const claims = options.runtime === 'hollow' ? [] : boundClaims(volumes).filter(({ volume }) => isLocalVolume(volume));
+  const claims = nodes.pods === 'simulated' ? [] : boundClaims(volumes).filter(({ volume }) => isLocalVolume(volume));
   const roots = new Map(
     processes.filter(({ role }) => role === 'kubelet').map(({ node, args }) => [node, flagValue(args, 'root-dir')]),
   );

@@ -1,8 +1,8 @@
 /** How much of the memory budget a cluster's objects use. */
 import { MEMORY_BUDGET_PATH, type BudgetUsage } from '@naru/component';
 import type { MemoryUse } from '@naru/dashboard';
+import type { ControlPlane } from '../machine/machine.ts';
 import { metricsUrlOf } from '../spec/process-spec.ts';
-import type { ControlPlane } from '../spec/topology.ts';
 import type { HealthProbe } from './health-probe.ts';
 
 const NEARLY_FULL_SHARE = 0.8;

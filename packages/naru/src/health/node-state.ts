@@ -2,9 +2,9 @@
 import { describeUnenforcedPolicies, findCondition, isFakeNode, type Node } from '@naru/api';
 import { messageOf } from '@naru/component';
 import { shortList } from '../base/terminal.ts';
+import type { ControlPlane } from '../machine/machine.ts';
 import { KUBELET_PORT } from '../spec/ports.ts';
 import { registeredNodes } from '../spec/process-spec.ts';
-import type { ControlPlane } from '../spec/topology.ts';
 import type { HealthProbe } from './health-probe.ts';
 
 const pressures = {
@@ -35,14 +35,21 @@ export function describeConditions(nodes: readonly Node[]): readonly string[] {
   );
 }
 
-/** Describes the nodes that are NotReady or under pressure, and the kubelets on other machines that the API server cannot reach. */
+/**
+ * Describes the nodes that are NotReady or under pressure, and the kubelets on other machines that the API server cannot reach.
+ * @param shown the nodes whose state the caller has already checked
+ */
 export async function describeNodes(
   { processes, expectsJoinedNodes }: ControlPlane,
   probe: Pick<HealthProbe, 'listNodes' | 'whyUnreachable'>,
+  shown: readonly { readonly name: string; readonly role: string }[] = [],
 ): Promise<readonly string[]> {
   const nodes = await probe.listNodes().catch(messageOf);
   if (typeof nodes === 'string') return [`cannot list the nodes: ${nodes}`];
-  const local = new Set(processes.flatMap(registeredNodes));
+  const local = new Set([
+    ...processes.flatMap(registeredNodes),
+    ...shown.flatMap(({ name, role }) => (role === 'node' ? name : [])),
+  ]);
   const remote = nodes.filter(
     (each) =>
       expectsJoinedNodes && !local.has(each.metadata.name) && !isFakeNode(each) && problemsOf(each).length === 0,

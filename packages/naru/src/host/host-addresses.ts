@@ -1,10 +1,10 @@
-import { Resolver } from 'node:dns/promises';
-import { hostname, networkInterfaces } from 'node:os';
-import { formatIp, isDns1123Subdomain, parseCidr, type Cidr } from '@naru/api';
+import { lookup, Resolver } from 'node:dns/promises';
+import { isIPv4 } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { formatIp, parseCidr, type Cidr } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { readOrEmpty } from '@naru/node';
 import { DOCKER_HOST_NAME } from '../spec/host-name.ts';
-import type { ClusterOptions } from '../spec/options.ts';
 import { ANY_ADDRESS } from '../spec/ports.ts';
 
 /** The host's external IPv4 addresses, with their prefix lengths. `listen` selects one of them, or all if it is 0.0.0.0. */
@@ -75,35 +75,11 @@ export const missingIpv6 = (address: string): UsageError =>
     `the cluster has IPv6, but the interface of ${address} has no global or unique local IPv6 address; add one from a network that all machines share`,
   );
 
-/**
- * Sets `machine` for --host-node. The name is chosen once, because volumes are bound to it. The address follows the host's until the
- * control plane has other machines.
- * @throws UsageError
- */
-export function withHostNode(options: ClusterOptions): ClusterOptions {
-  const { hostNode, listen = ANY_ADDRESS, machine, machines } = options;
-  if (hostNode !== true) return options;
-  if (process.getuid?.() !== 0)
-    throw new UsageError('--host-node requires root; run the command with sudo, and with --data-dir /var/lib/naru');
-  if (listen.startsWith('127.'))
-    throw new UsageError(`--listen ${listen}: pods cannot reach a node on a loopback address`);
-  const address = machines?.self.address ?? (listen === ANY_ADDRESS ? mainAddress(machine?.address) : listen);
-  if (address === undefined) throw new UsageError('--host-node: this host has no IPv4 address on any network');
-  const name = machine?.name ?? hostname().toLowerCase();
-  const [problem] = isDns1123Subdomain(name);
-  if (problem !== undefined)
-    throw new UsageError(`--host-node: the hostname ${name} is not a valid node name: ${problem}`);
-  return { ...options, listen, machine: { name, labels: [], ...machine, address } };
-}
-
-/** Detects `listenIpv6`. @throws UsageError if a machine that is a node itself has none */
-export function withListenIpv6(options: ClusterOptions): ClusterOptions {
-  const { ipFamily = 'ipv4', runtime, listen, machine, machines } = options;
-  if (ipFamily === 'ipv4' || runtime === 'hollow') return options;
-  const listenIpv6 = ipv6Beside(
-    machine?.address ?? machines?.self.address ?? addressesOf(listen)[0],
-    options.listenIpv6,
-  );
-  if (machine !== undefined && listenIpv6 === undefined) throw missingIpv6(machine.address);
-  return { ...options, listenIpv6 };
+/** Resolves the API server's URL to an IPv4 address. @throws UsageError */
+export async function addressOf(server: string): Promise<string> {
+  const { hostname: host } = new URL(server);
+  if (isIPv4(host)) return host;
+  const found = await lookup(host, 4).catch(() => undefined);
+  if (found === undefined) throw new UsageError(`${server}: failed to resolve ${host} to an IPv4 address`);
+  return found.address;
 }

@@ -7,14 +7,11 @@ import { existsSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { shellWord } from '@naru/component';
-import { processIds, readProcessFile } from '@naru/node/processes';
+import { processIds } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
 import { findLostRange, onlyRanges } from '../spec/address-ranges.ts';
-import { containerNetwork } from '../spec/container-network.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import { runDirOf } from '../spec/host-node.ts';
-import type { JoinOptions } from '../spec/joined-node.ts';
-import type { AddressRanges, ClusterOptions } from '../spec/options.ts';
+import type { AddressRanges } from '../spec/options.ts';
 
 /** Stored in the run directory, which is created first and removed last. */
 const OWNER_FILE = 'owner.json';
@@ -64,29 +61,16 @@ const readJson = (path: string): unknown => JSON.parse(readFileSync(path, 'utf8'
 const readRecord = (runDir: string): OwnerRecord | undefined =>
   attempt(() => readJson(join(runDir, OWNER_FILE)) as OwnerRecord);
 
-function runDirOfDataDir(dataDir: string): string | undefined {
-  const node = attempt(() => readJson(join(dataDir, files.joinedNode)) as JoinOptions | null);
-  if (node?.nodeName !== undefined) return runDirOf(node.nodeName);
-  const cluster = attempt(() => readJson(join(dataDir, files.cluster)) as ClusterOptions | null);
-  if (cluster?.machine !== undefined) return runDirOf(cluster.machine.name);
-  const hasContainers = cluster?.runtime === 'containerd' || cluster?.runtime === 'remote';
-  return hasContainers ? containerNetwork({ ...cluster, nodes: 0 }).runFolder : undefined;
-}
-
-/**
- * Finds the data directory whose running processes use the run directory. The data directory is the working
- * directory of a supervised process.
- */
-function findRunning(runDir: string): Directory | undefined {
+/** The current path of the recorded directory, if its processes run. It is the working directory of a supervised process. */
+function findRunning(runDir: string, { id }: Directory): string | undefined {
+  const recordedAtMs = attempt(() => statSync(join(runDir, OWNER_FILE)).mtimeMs) ?? Infinity;
   for (const pid of processIds()) {
     const cwd = `/proc/${pid}/cwd`;
-    const args = readProcessFile(pid, 'cmdline');
-    if (!/--(?:kubeconfig|etcd-servers|initial-cluster|config)\b|\/compact\b/u.test(args)) continue;
     const table = (): readonly { pid: number }[] => readJson(join(cwd, files.processes)) as { pid: number }[];
-    if (attempt(() => table().some((each) => each.pid === pid)) !== true) continue;
-    // Compare inodes too: a process in a container on this host can have a run directory with the same path.
-    if (runDirOfDataDir(cwd) === runDir && idOf(`/proc/${pid}/root${runDir}`) === idOf(runDir))
-      return { path: attempt(() => readlinkSync(cwd)) ?? cwd, id: idOf(cwd) };
+    // A newer directory can have the inode of a deleted one.
+    const isOwner = (): boolean =>
+      statSync(cwd).birthtimeMs <= recordedAtMs && table().some((each) => each.pid === pid);
+    if (idOf(cwd) === id && attempt(isOwner) === true) return attempt(() => readlinkSync(cwd)) ?? cwd;
   }
   return undefined;
 }
@@ -106,12 +90,12 @@ const holdsOptions = (dataDir: string): boolean =>
 
 function findOwner({ runDir, dataDir }: Claimant): Owner {
   if (!existsSync(runDir)) return { is: 'absent' };
-  const recorded = readRecord(runDir);
-  const running = findRunning(runDir);
-  const owner = running ?? recorded;
-  // With no owner and no processes, it is safe to take over the resources.
+  const owner = readRecord(runDir);
+  // With no owner, it is safe to take over the resources.
   if (owner === undefined) return { is: 'self', hasMoved: false };
-  const { path, id } = owner;
+  const running = findRunning(runDir, owner);
+  const { id } = owner;
+  const path = running ?? owner.path;
   const isInPlace = id !== undefined && idOf(path) === id;
   if (id === idOf(dataDir)) return { is: 'self', hasMoved: !isInPlace };
   if (running !== undefined || (isInPlace && holdsOptions(path))) return { is: 'other', path };

@@ -1,10 +1,10 @@
 import { createServer, type Server } from 'node:net';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { describePortConflict } from '../host/port-conflict.ts';
+import { describeCluster } from '../machine/describe-machine.ts';
+import { LOOPBACK_BLOCKS } from '../nodes/loopback-nodes.ts';
 import { defaultOptions, type ClusterOptions } from '../spec/options.ts';
-import { LOOPBACK_BLOCKS } from '../spec/placement.ts';
 import { PORTS_PER_CLUSTER } from '../spec/ports.ts';
-import { describeCluster } from '../spec/topology.ts';
 
 /** The port bases from here on lie below the NodePorts and the ephemeral ports. Each has its own block of loopback addresses. */
 const FIRST_PORT_BASE = 20_400;

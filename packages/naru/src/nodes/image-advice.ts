@@ -1,13 +1,11 @@
-/** Tells the user of a cluster that cannot run or pull images which command does so on this host. */
+/** Tells the user of a cluster that cannot run images which command does so on this host. */
 import { basename, dirname } from 'node:path';
 import { hasProgram } from '@naru/node';
 import { invocation } from '../base/installation.ts';
 import { pathWord } from '../base/shell.ts';
-import { commandLine, type CommandContext } from '../base/terminal.ts';
+import type { CommandContext } from '../base/terminal.ts';
 import { missingRequirements } from '../host/requirements.ts';
-import { defaultOptions, hasEgress, type ClusterOptions } from '../spec/options.ts';
-
-type Context = Pick<CommandContext, 'dataDir' | 'cwd' | 'env'>;
+import { defaultOptions } from '../spec/options.ts';
 
 export interface ImageRuntime {
   readonly name: 'containerd' | 'docker';
@@ -24,16 +22,12 @@ export function findImageRuntime(env: NodeJS.ProcessEnv): ImageRuntime {
   return { name: isInstalled || process.platform !== 'linux' ? 'docker' : 'containerd', isInstalled };
 }
 
-/** Undefined if the cluster's nodes pull images. A command comes last, so that it is easy to copy. */
-export function imageAdvice(
-  options: Pick<ClusterOptions, 'runtime' | 'egress' | 'hostNode' | 'portBase'>,
-  context: Context,
+/** The command that creates a cluster with such a runtime. */
+export function adviseOtherRuntime(
+  portBase: number,
+  context: Pick<CommandContext, 'dataDir' | 'cwd' | 'env'>,
   findRuntime = findImageRuntime,
-): string | undefined {
-  const { runtime, portBase } = options;
-  if (hasEgress(options)) return undefined;
-  if (runtime === 'containerd')
-    return `The nodes have no egress. Import images with \`${commandLine('load FILE', context)}\`, or stop this cluster and run: ${commandLine('up --egress', context)}`;
+): string {
   const { name, isInstalled } = findRuntime(context.env);
   const naru = invocation(context);
   // The runtime of a data directory cannot be changed.

@@ -17,7 +17,7 @@ import {
 import { encodeYaml } from '@naru/component/configuration';
 import { hollowNodesIdentity } from '@naru/embedded/cluster-defaults';
 import { adminKubeconfig, CLUSTER_NAME, kubeconfigOf, uniqueKubeconfig } from '@naru/embedded/kubeconfig';
-import { HOLLOW_NODES } from '../spec/shared-nodes.ts';
+import { HOLLOW_NODES } from '../nodes/shared-nodes.ts';
 import { syncAdminContexts, type NamedServer } from './admin-contexts.ts';
 import {
   CERTIFICATE_VALIDITY_MS,

@@ -2,16 +2,15 @@ import { hostname } from 'node:os';
 import { splitDualStack } from '@naru/api';
 import { hollowNodeIps, nodeName } from '@naru/embedded/cluster-defaults';
 import { addressesOf } from '../host/host-addresses.ts';
+import type { ControlPlane } from '../machine/machine.ts';
 import { primaryOf } from '../spec/container-network.ts';
-import { sharedNodesAddress } from '../spec/placement.ts';
-import { hasHollowNodes } from '../spec/shared-nodes.ts';
-import type { ControlPlane } from '../spec/topology.ts';
 import type { ClusterPkiOptions } from './cluster-pki.ts';
 
 /** The certificates and kubeconfigs that the processes of `naru up` need on this machine. */
 export function pkiOptions(controlPlane: ControlPlane): ClusterPkiOptions {
-  const { options } = controlPlane;
-  const { machine, machines } = options;
+  const { options, place } = controlPlane;
+  const { identity, shared } = controlPlane.nodes;
+  const { machines } = options;
   const exposed = machines === undefined ? [] : [machines.self.address];
   return {
     dir: controlPlane.pki,
@@ -29,18 +28,16 @@ export function pkiOptions(controlPlane: ControlPlane): ClusterPkiOptions {
         ...(controlPlane.apiserverAddresses ?? []),
         ...addressesOf(options.listen),
         ...(options.tlsSans?.split(',').filter((each) => each !== '') ?? []),
-        ...(options.launcher?.hosts ?? []),
+        ...(place.certificateHosts ?? []),
       ],
       kv: options.kv,
       nodeAddresses: controlPlane.nodeAddresses,
     }),
     storeMembers: controlPlane.members.map(({ name }) => ({ name, hosts: [...localHosts, name, ...exposed] })),
-    ...(machine === undefined
-      ? {}
-      : { nodes: [{ name: machine.name, number: 1, hosts: splitDualStack(controlPlane.nodeAddresses[0]) }] }),
-    sharedNodesAddress: hasHollowNodes(options)
-      ? primaryOf(hollowNodeIps(options.ipFamily, sharedNodesAddress(options)))
-      : undefined,
+    ...(identity && {
+      nodes: [{ name: identity.name, number: 1, hosts: splitDualStack(controlPlane.nodeAddresses[0]) }],
+    }),
+    sharedNodesAddress: shared && primaryOf(hollowNodeIps(options.ipFamily, shared.address)),
     machines: machines === undefined ? [] : [machines.self, ...machines.others],
     certificateValidityMs: options.certificateValidityMs,
   };

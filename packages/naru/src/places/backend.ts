@@ -1,28 +1,24 @@
 /** The commands' interface to a cluster, whether `naru up`, `--runtime docker` or Compose runs it. */
 import { UsageError } from '@naru/component';
+import type { ClusterChoices } from '../machine/resolve-cluster.ts';
 import type { HostRuntimeRequest } from '../nodes/host/runtime-checks.ts';
 import type { ClusterPkiOptions } from '../pki/cluster-pki.ts';
-import type { JoinOptions } from '../spec/joined-node.ts';
-import type { ChosenOptions, RowOptions } from '../spec/options.ts';
+import type { JoinOptions } from '../spec/join-options.ts';
+import type { RowOptions } from '../spec/options.ts';
 import type { BackupTarget } from '../store/take-backup.ts';
 import type { ControlAction } from '../supervisor/control/control-server.ts';
-import type { WatchOptions } from '../supervisor/follow-cluster.ts';
 
 export interface StartRequest {
   readonly detach: boolean;
   readonly adopt: boolean;
   readonly timeoutMs: number;
+  /** Replaces the example commands. */
+  readonly whenReady?: string | undefined;
 }
 
-export interface UpRequest extends StartRequest {
-  /** The options of `optionFlags`. */
-  readonly chosen: ChosenOptions;
-  /** Parses the remaining flags and reads their files, which may be pipes. The Docker backend passes those flags on instead. */
-  readonly readOthers?: () => Promise<ChosenOptions>;
-  readonly hostRuntime: HostRuntimeRequest;
+export interface UpRequest extends StartRequest, ClusterChoices {
   readonly existing: boolean;
   readonly force?: boolean;
-  readonly whenReady?: string | undefined;
   readonly nodePorts?: string | undefined;
 }
 
@@ -97,7 +93,7 @@ export interface Backend {
   kubeconfig(request: KubeconfigRequest): Outcome;
   dashboard(): Outcome;
   leader(): Outcome;
-  watch(options: WatchOptions): Outcome;
+  watch(options: { readonly json: boolean }): Outcome;
   member(request: MemberRequest): Outcome;
   backup(request: BackupRequest): Outcome;
   rotateBackups(): Outcome;

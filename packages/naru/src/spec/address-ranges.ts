@@ -57,35 +57,32 @@ const SPECIAL_RANGES = '0.0.0.0/8,127.0.0.0/8,169.254.0.0/16,224.0.0.0/3,::/8,fe
 /** The addresses of slirp4netns, which connects a cluster without root. Connections to `host` reach the host's 127.0.0.1. */
 export const slirp = { cidr: '10.0.2.0/24', host: '10.0.2.2', dns: '10.0.2.3' } as const;
 
-function problemOf(range: AddressRange, options: ClusterOptions): string | undefined {
+function problemOf(range: AddressRange, nodes: number, all: AddressRanges, reserved: string): string | undefined {
   const { cidr, option, lengths } = range;
   const { family, prefixLength } = cidr;
-  const all = rangesOf(options);
   if (!hasRange(all, range)) return `an IPv${family} range requires --ip-family ipv${family} or dual`;
   const [min, max] = lengths[family];
   if (prefixLength < min || prefixLength > max) return `the prefix length must be from ${min} to ${max}`;
-  const reserved = options.rootless === undefined ? SPECIAL_RANGES : `${SPECIAL_RANGES},${slirp.cidr}`;
   const special = parseCidrs(reserved).find((each) => cidrsOverlap(each, cidr));
   if (special !== undefined) return `overlaps the reserved range ${formatCidr(special)}`;
-  if (option === 'podCidr' && options.nodes > 2 ** (NODE_PREFIX_LENGTHS[family] - prefixLength))
-    return `too small for ${options.nodes} nodes, each of which needs a /${NODE_PREFIX_LENGTHS[family]}`;
+  if (option === 'podCidr' && nodes > 2 ** (NODE_PREFIX_LENGTHS[family] - prefixLength))
+    return `too small for ${nodes} nodes, each of which needs a /${NODE_PREFIX_LENGTHS[family]}`;
   const other = listRanges(all).find((each) => each.option !== option && cidrsOverlap(each.cidr, cidr));
   return other && `overlaps ${describeRange(other)} (--${other.flag})`;
 }
 
-/** A message for each range option that is invalid. */
-export function rangeProblems(options: ClusterOptions): readonly string[] {
+export const givenRangeFlags = (options: AddressRanges): readonly string[] =>
+  kinds.filter(({ option }) => options[option] !== undefined).map(({ flag }) => flag);
+
+/** A message for each range option that is invalid. @param all the ranges that result, including the default ones */
+export function rangeProblems(options: ClusterOptions, all: AddressRanges, reserved = ''): readonly string[] {
   return kinds.flatMap(({ option, flag }) => {
     const text = options[option];
     if (text === undefined) return [];
-    if (options.runtime === 'process' || options.runtime === 'hollow')
-      return `--${flag} requires a runtime that runs images; ${options.runtime} nodes use loopback addresses`;
-    if (option === 'nodeCidr' && options.hostNode === true)
-      return `--${flag} cannot be used with --host-node: the node has an address of the host`;
     const given = listRanges({ [option]: text });
     const problem =
       dualStackProblem(splitDualStack(text), 'CIDR') ??
-      given.map((each) => problemOf(each, options)).find(Boolean) ??
+      given.map((each) => problemOf(each, options.nodes, all, `${SPECIAL_RANGES},${reserved}`)).find(Boolean) ??
       (given[1]?.cidr.family === 4 ? 'the IPv4 range must come first' : undefined);
     return problem === undefined ? [] : `--${flag} ${text}: ${problem}`;
   });
@@ -115,10 +112,14 @@ function findFree({ family, prefixLength }: Cidr, taken: readonly Cidr[], portBa
   return undefined;
 }
 
-/** Replaces each default range that overlaps one of `used` with a free one of the same size, if there is one. */
-export function withFreeRanges<T extends Omit<NetworkOptions, 'nodes'>>(options: T, used: readonly Cidr[]): T {
+/** Replaces each default one of `ranges` that overlaps one of `used` with a free one of the same size, if there is one. */
+export function withFreeRanges<T extends Omit<NetworkOptions, 'nodes'>>(
+  options: T,
+  used: readonly Cidr[],
+  ranges = rangesOf(options),
+): T {
   let result = options;
-  for (const range of listRanges(rangesOf(options))) {
+  for (const range of listRanges(ranges)) {
     const { cidr, option } = range;
     if (hasRange(options, range) || !used.some((each) => cidrsOverlap(each, cidr))) continue;
     const free = findFree(cidr, [...used, ...listRanges(rangesOf(result)).map((each) => each.cidr)], options.portBase);

@@ -4,7 +4,7 @@
  */
 import type { EncryptionKeys } from '@naru/embedded/stored-data';
 import { compareEncryption } from './encryption-keys.ts';
-import type { Machine, MachineList } from './machines.ts';
+import type { ListedMachine, MachineList } from './machines.ts';
 
 export interface StoreMark {
   /** The cluster ID in hexadecimal, or `etcd` for an external etcd. */
@@ -37,7 +37,7 @@ export interface AgreementRecord extends Pick<MachineReport, 'store' | 'list'> {
   /** The last report of each listed peer. */
   readonly peers?: readonly { readonly address: string; readonly report: MachineReport }[] | undefined;
   /** After a restore: the machines of the earlier store, and until when they are asked. */
-  readonly former?: { readonly untilMs: number; readonly machines: readonly Machine[] } | undefined;
+  readonly former?: { readonly untilMs: number; readonly machines: readonly ListedMachine[] } | undefined;
 }
 
 export interface Observation {
@@ -65,7 +65,7 @@ interface Situation {
 
 const actions = ['serve', 'warn', 'wait', 'refuse'] as const;
 
-export interface Finding {
+export interface AgreementFinding {
   /** `wait`: the store's members run, but no API server starts. `refuse`: the machine does not start, or stops. */
   readonly action: Exclude<(typeof actions)[number], 'serve'>;
   readonly text: string;
@@ -76,7 +76,7 @@ export interface Finding {
 export interface Verdict {
   readonly action: (typeof actions)[number];
   /** The gravest first. */
-  readonly findings: readonly Finding[];
+  readonly findings: readonly AgreementFinding[];
 }
 
 /** A store's mark is kept while its ID stays, so that the record changes rarely. */
@@ -87,9 +87,9 @@ const savedReport = ({ peers }: AgreementRecord, address: string): MachineReport
   peers?.find((each) => each.address === address)?.report;
 
 /** The machines to ask for their reports. */
-export function machinesToAsk({ machines, record }: Pick<Situation, 'machines' | 'record'>): readonly Machine[] {
+export function machinesToAsk({ machines, record }: Pick<Situation, 'machines' | 'record'>): readonly ListedMachine[] {
   const listed = machines?.others ?? [];
-  const isListed = ({ address }: Machine): boolean => listed.some((each) => each.address === address);
+  const isListed = ({ address }: ListedMachine): boolean => listed.some((each) => each.address === address);
   return [...listed, ...(record.former?.machines.filter((each) => !isListed(each)) ?? [])];
 }
 
@@ -113,15 +113,19 @@ export function learn(
   return { ...record, store: latest(record.store, ownStore) ?? host?.report.store, voters, peers, former };
 }
 
-const disagreement = (action: Finding['action'], text: string): Finding => ({ action, text, isDisagreement: true });
+const disagreement = (action: AgreementFinding['action'], text: string): AgreementFinding => ({
+  action,
+  text,
+  isDisagreement: true,
+});
 const WITH_TOKEN = 'with the command that `naru token create --control-plane` prints';
-const nameOf = ({ name, address }: Machine): string => `${name} (${address})`;
+const nameOf = ({ name, address }: ListedMachine): string => `${name} (${address})`;
 
 const isOtherStore = ({ store: own }: AgreementRecord, report: MachineReport | undefined): boolean =>
   own !== undefined && report?.store !== undefined && report.store.id !== own.id;
 
 /** Only a listed machine can supersede this one's store. A backup that is restored elsewhere, as a drill, stops nothing. */
-function compareStores(peer: Machine, { machines, record, observation }: Situation): readonly Finding[] {
+function compareStores(peer: ListedMachine, { machines, record, observation }: Situation): readonly AgreementFinding[] {
   const listed = machines?.others.includes(peer) === true ? savedReport(record, peer.address) : undefined;
   if (isOtherStore(record, listed) && (listed?.store?.revision ?? 0) > (record.store?.revision ?? 0))
     return [
@@ -140,7 +144,7 @@ function compareStores(peer: Machine, { machines, record, observation }: Situati
 }
 
 /** The newest list decides. A voter has to leave the store before it stops, or the store could lose its quorum. */
-function findRemoval({ self, others }: MachineList, { record }: Situation): readonly Finding[] {
+function findRemoval({ self, others }: MachineList, { record }: Situation): readonly AgreementFinding[] {
   const reports = others.map(({ address }) => savedReport(record, address));
   const [newest] = [record, ...reports.filter((each) => !isOtherStore(record, each))]
     .flatMap((each) => each?.list ?? [])
@@ -159,7 +163,7 @@ function findRemoval({ self, others }: MachineList, { record }: Situation): read
 const SAFE_ORDER =
   'Every API server must read a key before any writes with it; see "Rotate an encryption key" in docs/guides/security.md';
 
-const causedConflict = (action: Finding['action'], conflict: string): Finding =>
+const causedConflict = (action: AgreementFinding['action'], conflict: string): AgreementFinding =>
   disagreement(
     action,
     `with the new encryption configuration, ${conflict}. ${SAFE_ORDER}. \`naru up --force\` skips this check`,
@@ -171,7 +175,7 @@ function ownKeys({ record, own: { encryption: now = [] } }: Situation) {
 }
 
 /** A conflict that the machine has already served with is no reason to stop it. Only the machine that causes one is held back. */
-function compareKeys(peer: Machine, situation: Situation): readonly Finding[] {
+function compareKeys(peer: ListedMachine, situation: Situation): readonly AgreementFinding[] {
   const { record, observation, isStarting } = situation;
   const { now, before } = ownKeys(situation);
   const theirs = savedReport(record, peer.address)?.encryption;
@@ -194,7 +198,7 @@ function compareKeys(peer: Machine, situation: Situation): readonly Finding[] {
 }
 
 /** A machine's API servers restart one at a time too. */
-function compareOwnKeys(situation: Situation): readonly Finding[] {
+function compareOwnKeys(situation: Situation): readonly AgreementFinding[] {
   const { now, before } = ownKeys(situation);
   const conflictsAmong = (all: typeof now): readonly string[] =>
     compareEncryption(all, all, 'its other API server').conflicts;
@@ -202,7 +206,10 @@ function compareOwnKeys(situation: Situation): readonly Finding[] {
   return added === undefined ? [] : [causedConflict('wait', added)];
 }
 
-function compareSettings(peer: Machine, { observation, own: { settings: own = [] } }: Situation): readonly Finding[] {
+function compareSettings(
+  peer: ListedMachine,
+  { observation, own: { settings: own = [] } }: Situation,
+): readonly AgreementFinding[] {
   const theirs = observation.answers.get(peer.address)?.settings ?? own;
   const valueIn = (all: typeof own, name: string): string | undefined =>
     all.find((each) => each.name === name)?.fingerprint;
@@ -213,7 +220,7 @@ function compareSettings(peer: Machine, { observation, own: { settings: own = []
   return names.length === 0 ? [] : [disagreement('warn', text)];
 }
 
-function findAbsence({ others }: MachineList, { observation }: Situation): readonly Finding[] {
+function findAbsence({ others }: MachineList, { observation }: Situation): readonly AgreementFinding[] {
   const { answers, hasLeader, voters } = observation;
   const absent = others.filter(({ address }) => !answers.has(address));
   // Without a quorum, an API server has nothing to serve, and the first peer to return may know that it must not.

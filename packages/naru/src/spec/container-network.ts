@@ -96,7 +96,7 @@ const UNUSED_OFFSET = 252;
 /** The API servers count down from here. */
 const APISERVER_OFFSET = 251;
 
-export type NetworkOptions = Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily' | 'hostNode'> &
+export type NetworkOptions = Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily'> &
   Partial<Pick<ClusterOptions, 'apiservers'>> &
   AddressRanges;
 
@@ -169,11 +169,22 @@ export function inClusterFamilies(
 /** The first element of a dual-stack list. */
 export const primaryOf = (list: string): string => splitDualStack(list)[0] ?? '';
 
-/** The settings that a node on another host needs. A cluster whose first machine is itself a node has no node range. */
+/** The cluster network settings that a joining node needs. The CIDRs are dual-stack lists. */
+export type ClusterNetwork = Readonly<
+  Record<'podCidr' | 'serviceCidr' | 'loadBalancerCidr' | 'dnsServiceIp', string>
+> & {
+  /** The CIDR of the container nodes on the control-plane host; undefined if there are none. */
+  readonly nodeCidr?: string;
+  /** The address of the machine that hosts `nodeCidr`. Default: the address of the server that the node joined. */
+  readonly nodeGateway?: string;
+  /** `none` if the user's network plugin connects the pods. */
+  readonly cni?: ClusterOptions['cni'];
+};
+
 export function sharedNetwork(options: Omit<NetworkOptions, 'nodes'>) {
   const { podCidr, serviceCidr, loadBalancerCidr, dnsServiceIp, links } = containerNetwork({ ...options, nodes: 0 });
   const nodeCidr = links.map((each) => each.nodeCidr).join();
-  return { podCidr, serviceCidr, loadBalancerCidr, ...(options.hostNode !== true && { nodeCidr }), dnsServiceIp };
+  return { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp };
 }
 
 /** The host's address in the cluster's primary family, at which pods reach cluster-dns. */

@@ -156,3 +156,11 @@ export const optionsFiles = { cluster: files.cluster, 'joined-node': files.joine
 
 /** The start command for each kind of data directory. */
 export const startCommands = { cluster: ['up', '--existing'], 'joined-node': ['join'] } as const;
+
+/** The CAs, and all files in `pki` that identify a cluster. */
+export const authorities = ['ca', 'etcd/ca', 'front-proxy-ca'] as const;
+export const keyFiles: readonly string[] = [
+  ...authorities.flatMap((name) => [`${name}.key`, `${name}.crt`]),
+  'sa.key',
+  'sa.pub',
+];

@@ -11,7 +11,7 @@ export interface ListedMember {
   readonly replace?: string | undefined;
 }
 
-export interface Machine {
+export interface ListedMachine {
   readonly name: string;
   /** The IPv4 address that identifies the machine. */
   readonly address: string;
@@ -23,21 +23,21 @@ export interface Machine {
 
 /** The control plane as one of its machines last saw it. */
 export interface MachineList {
-  readonly self: Machine;
-  readonly others: readonly Machine[];
+  readonly self: ListedMachine;
+  readonly others: readonly ListedMachine[];
 }
 
 /** The ConfigMap's data: one JSON value for each address. */
-export function encodeMachines(machines: readonly Machine[]): Readonly<Record<string, string>> {
+export function encodeMachines(machines: readonly ListedMachine[]): Readonly<Record<string, string>> {
   return Object.fromEntries(machines.map(({ address, ...machine }) => [address, JSON.stringify(machine)]));
 }
 
 const isMember = (member: Partial<ListedMember> | null): boolean =>
   /^kv-\d+$/u.test(member?.name ?? '') && Number.isInteger(member?.port) && /^[\da-f]+$/u.test(member?.replace ?? '0');
 
-function decodeMachine(address: string, text: string): Machine | undefined {
+function decodeMachine(address: string, text: string): ListedMachine | undefined {
   try {
-    const { name, server, members } = JSON.parse(text) as Machine;
+    const { name, server, members } = JSON.parse(text) as ListedMachine;
     const isValid = isIPv4(address) && typeof name === 'string' && URL.canParse(server) && members.every(isMember);
     return isValid ? { name, address, server, members } : undefined;
   } catch {
@@ -46,7 +46,7 @@ function decodeMachine(address: string, text: string): Machine | undefined {
 }
 
 /** @throws Error for an invalid entry, because a partial list would look like the removal of a machine */
-export function decodeMachines(data: Readonly<Record<string, string>> = {}): readonly Machine[] {
+export function decodeMachines(data: Readonly<Record<string, string>> = {}): readonly ListedMachine[] {
   return Object.entries(data)
     .map(([address, text]) => {
       const machine = decodeMachine(address, text);

@@ -1,13 +1,39 @@
 /** What follows from the rows of `optionFlags`: parsing, the components' flags, the flags of `naru join`, and Compose variables. Pure. */
 import { flagValues, invalidArgument, UsageError, type FlagTable } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
-import { optionFlags, optionTable, type ChosenOptions, type OptionRow, type RowOptions } from './options.ts';
+import {
+  optionFlags,
+  optionTable,
+  type ChosenOptions,
+  type ClusterOptions,
+  type OptionRow,
+  type RowOptions,
+} from './options.ts';
 
 /** Whether the option's component also runs on a node that is not part of the control plane. */
 export const isForNodes = ({ passTo }: OptionRow): boolean => /^(?:kubelet|kube-proxy)\./u.test(passTo ?? '');
 
 /** Whether a machine that joins the control plane starts with the value of the machine that created its token. */
-export const isInherited = (row: OptionRow): boolean => row.isShared ?? (row.passTo !== undefined && !isForNodes(row));
+const isInherited = (row: OptionRow): boolean => row.isShared ?? (row.passTo !== undefined && !isForNodes(row));
+
+/** The options of some rows that are set, to be passed on or compared. */
+const pickRows = (options: RowOptions, rows: readonly OptionRow[]) =>
+  rows.flatMap((row) => (options[row.option] === undefined ? [] : { ...row, value: options[row.option] }));
+
+const asOptions = (picked: ReturnType<typeof pickRows>): Partial<ClusterOptions> =>
+  Object.fromEntries(picked.map(({ option, value }) => [option, value]));
+
+export const inheritedOptions = (options: RowOptions) => asOptions(pickRows(options, optionTable.filter(isInherited)));
+
+/** The options that a machine keeps when it joins the control plane again. */
+export const optionsOfNode = (options: RowOptions) => asOptions(pickRows(options, joinRows.filter(isForNodes)));
+
+/** The options on which all control-plane machines must agree. */
+export const sharedRows = (options: RowOptions) =>
+  pickRows(
+    options,
+    optionTable.filter(({ isShared }) => isShared),
+  );
 
 /** A joined machine is never a process node. */
 export const joinRows = optionTable.filter(

@@ -1,4 +1,4 @@
-/** The options of a cluster, as cluster.json has them, and their flags. Pure. The published declarations include this file. */
+/** The options of a cluster, as cluster.json has them, and their flags. Pure. */
 import { isIP, isIPv4 } from 'node:net';
 import { join } from 'node:path';
 import {
@@ -15,16 +15,12 @@ import {
 import type { FlagDefinition } from '@naru/component';
 import { ipFamilyModes } from '@naru/embedded/cluster-defaults';
 import { canonicalHostPath, isSystemPath } from '@naru/node/host-paths';
-import type { LauncherSettings } from '../base/launcher-settings.ts';
-import type { HostRuntime } from './host-runtime.ts';
 import type { MachineList } from './machines.ts';
 import type { Role } from './process-spec.ts';
 
 export const containerRuntimes = ['process', 'hollow', 'containerd', 'remote'] as const;
 
 export const cniModes = ['bridge', 'none'] as const;
-
-type ContainerRuntime = (typeof containerRuntimes)[number];
 
 /** An external etcd, which naru does not manage. The paths of the TLS files are absolute. */
 export interface EtcdOptions {
@@ -64,22 +60,14 @@ export interface BackupOptions {
   readonly dir?: string | undefined;
 }
 
-/** The saved options of a control-plane machine that is also a node, in the host's network. */
-export interface JoinedMachineOptions {
-  /** The name of the machine and of its Node. */
-  readonly name: string;
-  readonly address: string;
-  /** The labels of the Node, as KEY=VALUE. */
-  readonly labels: readonly string[];
-  /** The addresses of the first machine, which is the gateway to its container nodes, separated by a comma. */
-  readonly nodeGateway?: string | undefined;
-}
-
 /** The address ranges of nodes that run images, as dual-stack lists. A family that is left out has the range of the port base. */
 export type AddressRanges = Pick<RowOptions, 'podCidr' | 'serviceCidr' | 'loadBalancerCidr' | 'nodeCidr'>;
 
-/** An option that has a row in `optionFlags` appears here only to narrow its type. */
-export interface ClusterOptions extends RowOptions {
+/**
+ * The options that mean the same for each kind of machine. Those that select the kind are in `machine/saved-options.ts`. An option that
+ * has a row in `optionFlags` appears here only to narrow its type.
+ */
+export interface ClusterOptions extends Omit<RowOptions, 'runtime' | 'hostNode'> {
   /** An absolute path. Holds certificates, kubeconfigs, logs, the store's data and the nodes' state. */
   readonly dataDir: string;
   readonly portBase: number;
@@ -90,7 +78,6 @@ export interface ClusterOptions extends RowOptions {
   /** The number of API servers. They share one port. */
   readonly apiservers: number;
   readonly nodes: number;
-  readonly runtime: ContainerRuntime;
   /** The IP families of pods and Services. In `dual`, IPv4 is the primary one. Default: `ipv4`. */
   readonly ipFamily?: 'ipv4' | 'ipv6' | 'dual' | undefined;
   /** In a cluster with IPv6, this host's IPv6 address on the network of `listen`. It is detected at each start. */
@@ -100,37 +87,16 @@ export interface ClusterOptions extends RowOptions {
   /** With `none`, the user's network plugin connects the pods. Default: `bridge`. */
   readonly cni?: 'bridge' | 'none' | undefined;
   readonly registries?: RegistryOptions | undefined;
-  /**
-   * Set if container nodes run without root, in a user namespace. `cgroups` is decided at each start: a new scope of the user's
-   * systemd instance, the current cgroup, or none, and so no resource limits.
-   */
-  readonly rootless?: { readonly cgroups: 'systemd' | 'current' | 'none' } | undefined;
-  /** Set if `runtime` is `remote`. */
-  readonly hostRuntime?: HostRuntime | undefined;
   readonly backups?: BackupOptions | undefined;
   /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
-  /** Set with `hostNode`, and on a machine that `naru join --control-plane` has added. */
-  readonly machine?: JoinedMachineOptions | undefined;
   /** Set once the control plane is open to other machines. Saved in a file of its own, which the supervisor keeps current. */
   readonly machines?: MachineList | undefined;
-  /** Set in the container of `naru up --runtime docker`, at each start. */
-  readonly launcher?: LauncherSettings | undefined;
   /** Set at each start of a cluster that cannot run or pull images, and never saved: what the user can do about it. */
   readonly imageAdvice?: string | undefined;
-  /** Set on macOS, and never saved. All processes then listen on 127.0.0.1, and no two on one port. */
-  readonly portable?: boolean | undefined;
 }
 
 export const defaultOptions = { portBase: 6440, kv: 3, apiservers: 2, nodes: 2, runtime: 'process' } as const;
-
-/** Whether the nodes and pods reach external networks, and so resolve their names and pull images. */
-export const hasEgress = ({
-  egress,
-  runtime,
-  hostNode,
-}: Pick<ClusterOptions, 'egress' | 'runtime' | 'hostNode'>): boolean =>
-  egress === true || runtime === 'remote' || hostNode === true;
 
 export interface BackupSettings {
   readonly intervalMs: number;
@@ -207,6 +173,7 @@ export const optionFlags = {
   },
   'host-node': {
     option: 'hostNode',
+    isFixed: true,
     isShared: true,
     type: 'boolean',
     description:
@@ -332,6 +299,7 @@ export const optionFlags = {
   },
   cni: {
     option: 'cni',
+    isFixed: true,
     defaultValue: 'bridge',
     hasVariable: true,
     isShared: true,
@@ -404,4 +372,9 @@ export type OptionRow = OptionFlag & { readonly flag: keyof Rows; readonly optio
 export const optionTable = Object.entries(optionFlags).map(([flag, row]) => ({ flag, ...row }) as OptionRow);
 
 /** The options that a command line gives. An empty text removes an option. */
-export type ChosenOptions = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterOptions[K] | undefined };
+export type ChosenOptions = Optional<Omit<ClusterOptions, 'dataDir'>> & {
+  readonly runtime?: (typeof containerRuntimes)[number] | undefined;
+  readonly hostNode?: boolean | undefined;
+};
+
+export type Optional<T> = { readonly [K in keyof T]?: T[K] | undefined };

@@ -36,9 +36,16 @@ export interface ProcessSpec {
   readonly healthUrl: string;
 }
 
-export function toArgs(flags: Readonly<Record<string, string>>): string[] {
+export type Flags = Readonly<Record<string, string>>;
+
+export function toArgs(flags: Flags): string[] {
   return Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
 }
+
+export const servingFlags = (pki: string, name: string): Flags => ({
+  'tls-cert-file': join(pki, `${name}.crt`),
+  'tls-private-key-file': join(pki, `${name}.key`),
+});
 
 /** The value of a flag that is written as `--NAME=VALUE`. The last occurrence wins. */
 export function flagValue(args: readonly string[], name: string): string | undefined {

@@ -1,6 +1,6 @@
 /** The names and URLs of the built-in store's members. Pure. */
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import type { ListedMember, Machine } from './machines.ts';
+import type { ListedMember, ListedMachine } from './machines.ts';
 import type { ClusterOptions } from './options.ts';
 import { portOffsets } from './ports.ts';
 
@@ -27,11 +27,11 @@ export function memberAt(host: string, { name, port }: ListedMember): StoreMembe
 }
 
 /** The members of another machine. */
-export const remoteMembers = ({ address, members }: Machine): readonly StoreMember[] =>
+export const remoteMembers = ({ address, members }: ListedMachine): readonly StoreMember[] =>
   members.map((member) => memberAt(address, member));
 
 /** The members of this machine, which listen both on loopback and on its address. */
-export function exposedMembers({ address, members }: Machine): readonly StoreMember[] {
+export function exposedMembers({ address, members }: ListedMachine): readonly StoreMember[] {
   return members.map((member) => {
     const [local, exposed] = [memberAt(LOOPBACK, member), memberAt(address, member)];
     return {

@@ -14,15 +14,15 @@ import {
   keptVolumes,
   layouts,
   optionsFiles,
+  startCommands,
   type DataDirKind,
   type Entry,
   type Layout,
 } from '../spec/data-dir-layout.ts';
 import { backupSettings } from '../spec/options.ts';
 import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
-import { ownershipFileSchema } from './options-file-schema.ts';
-import { readOptionsFile } from './options-file.ts';
-import { kindOf, lastGoodJoinOptions, lastGoodOptions } from './saved-options.ts';
+import { clusterFileSchema, nodeFileSchema, ownershipFileSchema } from './options-file-schema.ts';
+import { readLastGood, readOptionsFile } from './options-file.ts';
 
 /** Written before any other file and deleted after all others. A data directory may lack it. */
 const OWNERSHIP_FILE = 'ownership.json';
@@ -31,6 +31,17 @@ interface Ownership {
   /** Relative paths that match naru's layout but existed before its first start. */
   readonly preexisting: readonly string[];
 }
+
+/** The kind of a data directory, judging by the name of its options file. */
+export const kindOf = (dataDir: string): DataDirKind | undefined =>
+  (['joined-node', 'cluster'] as const).find((kind) => existsSync(join(dataDir, optionsFiles[kind])));
+
+/** The naru command that starts the machine of a data directory from its saved options. */
+export const startCommandOf = (dataDir: string) => startCommands[kindOf(dataDir) ?? 'cluster'];
+
+/** Whether `naru token create` has opened the cluster to other hosts, possibly since its supervisor started. */
+export const isJoinable = async (dataDir: string): Promise<boolean> =>
+  (await readLastGood(join(dataDir, files.cluster), clusterFileSchema))?.joinable === true;
 
 /** Returns undefined if naru has not used the directory. @throws UsageError if the ownership file is damaged */
 export async function readOwnership(dataDir: string): Promise<Ownership | undefined> {
@@ -41,9 +52,12 @@ export async function readOwnership(dataDir: string): Promise<Ownership | undefi
   );
   if (recorded !== undefined) return recorded;
   // Check more than the file name: other programs also have files named cluster.json and node.json.
-  if (hasRun(dataDir, 'controller-manager') || (await lastGoodOptions(dataDir)) !== undefined)
+  if (
+    hasRun(dataDir, 'controller-manager') ||
+    (await readLastGood(join(dataDir, files.cluster), clusterFileSchema)) !== undefined
+  )
     return { kind: 'cluster', preexisting: [] };
-  if (hasRun(dataDir, 'kubelet') || (await lastGoodJoinOptions(dataDir)) !== undefined)
+  if (hasRun(dataDir, 'kubelet') || (await readLastGood(join(dataDir, files.joinedNode), nodeFileSchema)) !== undefined)
     return { kind: 'joined-node', preexisting: [] };
   return undefined;
 }

@@ -3,7 +3,7 @@
  * readable.
  */
 import { jsonSchema, type Schema } from '@naru/component/configuration';
-import { cniModes, containerRuntimes, optionTable, type ClusterOptions, type RowOptions } from '../spec/options.ts';
+import { cniModes, containerRuntimes, optionTable, type ChosenOptions, type RowOptions } from '../spec/options.ts';
 
 const { array, boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
 
@@ -34,7 +34,7 @@ const savedTypes = { string, list: string, integer: integer(), duration: number,
 
 const rowSchemas = Object.fromEntries(
   optionTable.map(({ option, type, values }) => [option, values ? enumOf(values) : savedTypes[type]]),
-) as { readonly [K in keyof RowOptions]-?: Schema<NonNullable<ClusterOptions[K]>> };
+) as { readonly [K in keyof RowOptions]-?: Schema<NonNullable<ChosenOptions[K]>> };
 
 export const clusterFileSchema = named(
   'cluster-file',

@@ -12,10 +12,10 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import { NotRunningError, RefusedError } from '../base/errors.ts';
+import { storeTlsFiles } from '../machine/control-plane-processes.ts';
 import { damagedCredentials, parses } from '../pki/pem-files.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import type { ClusterOptions, EtcdOptions } from '../spec/options.ts';
-import { storeTlsFiles } from '../spec/topology.ts';
 import type { MemberEndpoint } from '../store/store-admin.ts';
 
 /** The URLs of a cluster and the directory of its certificates. */

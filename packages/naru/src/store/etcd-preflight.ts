@@ -3,9 +3,9 @@ import { checkTls, readTlsFiles, UsageError, type TlsMaterial } from '@naru/comp
 import { prefixRangeEnd } from '@naru/etcd';
 import { checkEndpoint, EtcdClient, type EndpointProblem } from '@naru/etcd-client';
 import { RefusedError } from '../base/errors.ts';
+import type { ControlPlane } from '../machine/machine.ts';
 import type { EtcdOptions } from '../spec/options.ts';
 import { flagValue } from '../spec/process-spec.ts';
-import type { ControlPlane } from '../spec/topology.ts';
 
 /** Endpoint problems that can resolve without a configuration change. */
 const transient: readonly EndpointProblem['cause'][] = ['unreachable', 'unavailable', 'learner'];

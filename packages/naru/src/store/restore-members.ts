@@ -6,10 +6,9 @@ import { syncDirectory, writeDurably } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
+import type { Placement, ControlPlane } from '../machine/machine.ts';
 import type { StoreMark } from '../spec/agreement.ts';
-import type { Placement } from '../spec/placement.ts';
 import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
-import type { ControlPlane } from '../spec/topology.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
 import { resetRecord } from './store-record.ts';
 

@@ -1,6 +1,6 @@
 /** User-facing messages, with repair commands, for a degraded or failed store. Pure. */
 import { commandLine, type CommandContext } from '../base/terminal.ts';
-import type { ControlPlane } from '../spec/topology.ts';
+import type { ControlPlane } from '../machine/machine.ts';
 import type { StoreStatus } from './store-status.ts';
 
 /** The repair commands for one kind of cluster (`naru up` or Compose), as the user types them. */
@@ -97,7 +97,7 @@ export function describeFullStore(statuses: readonly StoreStatus[], { logs }: St
 
 /** The store repair commands to suggest to the user, in their `naru` or Docker Compose form. */
 export function storeCommands({ place, options }: ControlPlane, context: CommandContext): StoreCommands {
-  if (place.kind === 'compose') return composeCommands;
+  if (place.isUnsupervised) return composeCommands;
   const local = machineCommands((each) => commandLine(each, context));
   const logs = (name: string): string => {
     const machine = options.machines?.others.find(({ members }) => members.some((each) => each.name === name));

@@ -11,8 +11,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
-import type { Placement } from '../spec/placement.ts';
-import type { ControlPlane } from '../spec/topology.ts';
+import type { Placement, ControlPlane } from '../machine/machine.ts';
 
 export interface Replacement {
   /** The request time, formatted for use in file names. It identifies the replacement. */

@@ -8,7 +8,7 @@ import { guardTemporary, removeTree } from '@naru/node';
 import { Agent } from 'undici';
 import { NotRunningError, RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
-import type { ControlPlane } from '../spec/topology.ts';
+import type { ControlPlane } from '../machine/machine.ts';
 import { storeMembersOf, watchCredentials } from './cluster-access.ts';
 import { openSnapshot, rankMembers, type CheckSize, type LiveMember } from './live-snapshot.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';

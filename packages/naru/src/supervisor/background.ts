@@ -9,11 +9,10 @@ import { commandFile } from '../base/installation.ts';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
 import { componentCommand, mallocSettings } from '../host/processes/component-command.ts';
 import { findUnit, type InstalledUnit } from '../host/systemd/installed-unit.ts';
-import { startCommands } from '../spec/data-dir-layout.ts';
+import { startCommandOf } from '../state/data-dir.ts';
 import { logFileOf, prepareLogs, SUPERVISOR_LOG } from '../state/log-files.ts';
-import { kindOf } from '../state/saved-options.ts';
 import { ControlClient } from './control/control-client.ts';
-import { showProgress, type Supervised } from './progress.ts';
+import { showProgress, supervisorProgress, type Supervised } from './progress.ts';
 import type { ClusterStatus } from './supervisor.ts';
 
 const LOG_TAIL_LINES = 20;
@@ -31,6 +30,13 @@ async function supervisorExited(dataDir: string, exit: string): Promise<RefusedE
     .slice(-LOG_TAIL_LINES);
   return new RefusedError([`the supervisor exited (${exit}); see ${supervisorLog(dataDir)}`, ...tail].join('\n  '));
 }
+
+/** The arguments of the naru command that supervises a prepared data directory. */
+export const supervisorArgs = (dataDir: string, timeoutMs: number): readonly string[] => [
+  ...startCommandOf(dataDir),
+  `--data-dir=${dataDir}`,
+  `--timeout=${timeoutMs}ms`,
+];
 
 /** Runs `naru ARGS…` after `launcher` as a detached process that writes to the supervisor's log. */
 export async function spawnSupervisor(
@@ -68,12 +74,7 @@ export async function superviseInBackground(
   if (context.signal.aborted) return undefined;
   const unit = await findUnit(dataDir, context.env);
   if (unit !== undefined) return await startUnit(unit, supervised, context);
-  const args = [
-    ...startCommands[kindOf(dataDir) ?? 'cluster'],
-    `--data-dir=${dataDir}`,
-    `--timeout=${supervised.timeoutMs}ms`,
-  ];
-  const child = await spawnSupervisor(args, context, launcher);
+  const child = await spawnSupervisor(supervisorArgs(dataDir, supervised.timeoutMs), context, launcher);
   let exit: string | undefined;
   child.once('exit', (code, signal) => (exit = signal ?? `exit status ${code}`));
   const client = new ControlClient(dataDir);
@@ -88,7 +89,7 @@ export async function superviseInBackground(
     }
     return now;
   };
-  const ready = await showProgress(status, supervised, context);
+  const ready = await showProgress(supervisorProgress(status, context), supervised, context);
   if (ready !== undefined) return ready;
   if (!context.signal.aborted && (await supervised.keepsWaiting?.()) === true) return undefined;
   // Fall back to SIGTERM, because the control socket may not be listening yet.
@@ -127,7 +128,7 @@ async function startUnit(
       const willRetry = await unit.isActive().catch(() => false);
       throw new RefusedError(willRetry ? `${unit.name} failed to start; ${advice}` : failure.message);
     };
-    const ready = await showProgress(status, supervised, context);
+    const ready = await showProgress(supervisorProgress(status, context), supervised, context);
     if (ready === undefined) print(advice);
     return ready;
   } finally {

@@ -6,9 +6,10 @@ import { BULK_TIMEOUT_MS, runProgram, type ProgramError } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { componentCommand, componentEnvironment } from '../host/processes/component-command.ts';
+import { reconfigure } from '../machine/describe-machine.ts';
+import type { ControlPlane } from '../machine/machine.ts';
 import { settingName } from '../spec/extra-config.ts';
 import { parseExtraConfig, type ProcessSpec } from '../spec/process-spec.ts';
-import { describeCluster, type ControlPlane } from '../spec/topology.ts';
 import { lastErrorIn, logFileOf, prepareLogs } from '../state/log-files.ts';
 import { hasLog } from '../store/member-launch.ts';
 import { ManagedProcess } from './processes/managed-process.ts';
@@ -106,7 +107,7 @@ export async function refuseUnreadableData(
     return;
   const apiserver = (await componentCommand(runner.print))('apiserver');
   const readable = async (extraConfig: readonly string[] | undefined): Promise<ReadonlySet<string>> => {
-    const spec = describeCluster({ ...options, extraConfig }).processes.find(({ role }) => role === 'apiserver');
+    const spec = reconfigure(controlPlane, { extraConfig }).processes.find(({ role }) => role === 'apiserver');
     const args = [...apiserver, ...(spec?.args ?? []), '--list-readable-keys', '--log-level=fatal'];
     return new Set((await run(runner, args)).split('\n').filter((each) => each !== ''));
   };

@@ -7,8 +7,7 @@ import { descriptorsOf, otherProcesses, readProcessFile, readProcessLink } from 
 import { RefusedError } from '../base/errors.ts';
 import { killPodProcesses } from '../host/processes/pod-processes.ts';
 import { DELETED, findByLogs, killAndWait, resolvedPath, sharesMounts } from '../host/processes/process-table.ts';
-import { removeUnclaimed } from '../state/data-dir.ts';
-import { kindOf } from '../state/saved-options.ts';
+import { kindOf, removeUnclaimed } from '../state/data-dir.ts';
 
 const WATCH_MS = 1000;
 const POLL_MS = 200;

@@ -7,7 +7,7 @@ import { COMPACT } from './processes/compact-process.ts';
 import { OOM_EXIT, type ProcessStatus } from './processes/managed-process.ts';
 
 /** The diagnosis of a process that is not ready. */
-export interface Finding {
+export interface Symptom {
   readonly name: string;
   /** Why its health check fails, or its node is not Ready. */
   readonly check?: string | undefined;
@@ -20,6 +20,10 @@ export interface Finding {
 /** The exit of a component that rejects its flags or configuration files. */
 export const USAGE_EXIT = 'exit status 2';
 const LINES_MAX = 6;
+
+/** Whether a process is down although nobody has asked for that. */
+export const isFailingProcess = ({ state }: Pick<ProcessStatus, 'state'>): boolean =>
+  ['starting', 'exited', 'waiting'].includes(state);
 
 /** The failing process that keeps this one from becoming ready, if any. */
 function blockerOf(own: ProcessStatus, all: readonly ProcessStatus[], failing: ReadonlySet<string>) {
@@ -36,7 +40,7 @@ function blockerOf(own: ProcessStatus, all: readonly ProcessStatus[], failing: R
   );
 }
 
-function stateOf({ name, state, exit, reason = 'has no data' }: ProcessStatus, { check }: Finding): string {
+function stateOf({ name, state, exit, reason = 'has no data' }: ProcessStatus, { check }: Symptom): string {
   if (state === 'waiting') return reason;
   if (state === 'paused') return `is paused; \`naru resume ${name}\` continues it`;
   if (state === 'killed' || state === 'stopped') return `was ${state}; \`naru restart ${name}\` starts it`;
@@ -50,11 +54,6 @@ function rankOf(own: ProcessStatus, root: ProcessStatus): number {
   return own === root ? 1 : 2;
 }
 
-const OOM_NOTICE = 'memory ran out:';
-
-/** Whether a line is that of `describeOomKills`, which stays after the processes have recovered. */
-export const isOomNotice = (line: string): boolean => line.startsWith(OOM_NOTICE);
-
 /** A line about the processes that the kernel has killed for lack of memory, if there are any. */
 export function describeOomKills(all: readonly ProcessStatus[], limitBytes: number): readonly string[] {
   const last = all
@@ -65,20 +64,20 @@ export function describeOomKills(all: readonly ProcessStatus[], limitBytes: numb
   const victims = all.filter(({ oomKilledAt }) => oomKilledAt !== undefined);
   const names = new Set(victims.map(({ name, compact }) => (compact === true ? `the ${COMPACT} process` : name)));
   return [
-    `${OOM_NOTICE} the kernel killed ${listNames([...names])}, most recently at ${last}. The limit is ${Math.floor(limitBytes / 2 ** 20)} MiB. ${memoryAdvice(all)}`,
+    `memory ran out: the kernel killed ${listNames([...names])}, most recently at ${last}. The limit is ${Math.floor(limitBytes / 2 ** 20)} MiB. ${memoryAdvice(all)}`,
   ];
 }
 
 /** One line for each failing process, root causes first, and a remedy for the first one. */
-export function explain(all: readonly ProcessStatus[], findings: readonly Finding[], now: Date): readonly string[] {
-  const failing = new Set(findings.map(({ name }) => name));
+export function explain(all: readonly ProcessStatus[], symptoms: readonly Symptom[], now: Date): readonly string[] {
+  const failing = new Set(symptoms.map(({ name }) => name));
   const rootOf = (own: ProcessStatus): ProcessStatus => {
     const blocker = blockerOf(own, all, failing);
     return blocker === undefined ? own : rootOf(blocker);
   };
   const problems = all
     .flatMap((own) =>
-      findings.filter(({ name }) => name === own.name).map((found) => ({ own, found, root: rootOf(own) })),
+      symptoms.filter(({ name }) => name === own.name).map((found) => ({ own, found, root: rootOf(own) })),
     )
     .toSorted((a, b) => rankOf(a.own, a.root) - rankOf(b.own, b.root));
   const [first] = problems;

@@ -1,22 +1,27 @@
 /** Prints the progress of a start, and the causes if it fails. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { shortList, withCommands, type CommandContext } from '../base/terminal.ts';
-import type { MachineSpec } from '../spec/cluster-spec.ts';
-import type { Role } from '../spec/process-spec.ts';
+import { faults, warnings, type Finding } from '../health/finding.ts';
+import type { ProcessSpec, Role } from '../spec/process-spec.ts';
 import { describeFullDisk } from '../state/disk-space.ts';
 import { quorumOf } from '../store/store-status.ts';
 import { ControlClient } from './control/control-client.ts';
 import { USAGE_EXIT } from './diagnosis.ts';
+import type { Patience } from './services/machine-services.ts';
 import type { ClusterStatus } from './supervisor.ts';
 
-export interface Supervised {
-  readonly machine: MachineSpec;
+export interface Supervised extends Patience {
+  readonly processes: readonly ProcessSpec[];
   /** How long to wait for all processes to become ready; 0 for no limit. */
   readonly timeoutMs: number;
-  /** Printed on timeout if too many store members are failing for a quorum. */
-  readonly noQuorumAdvice?: string;
-  /** Asked at each timeout. If it returns true, the processes keep running. */
-  readonly keepsWaiting?: (() => Promise<boolean>) | undefined;
+}
+
+export type Progress = Pick<ClusterStatus, 'ready' | 'processes'>;
+
+interface ProgressSource<T extends Progress> {
+  readonly status: () => Promise<T>;
+  /** Why the machine is not ready. */
+  readonly causes: () => Promise<readonly Finding[]>;
 }
 
 const PROGRESS_POLL_MS = 100;
@@ -41,25 +46,31 @@ const phaseOf = {
   'kube-proxy': 'nodes',
 } as const satisfies Record<Role, string>;
 
-/** Why the cluster is not ready, as lines to print. */
-export async function describeCauses(context: CommandContext): Promise<readonly string[]> {
+/** What is wrong with the disk and the host, and why the supervisor's processes are not ready. Their states show that they are not. */
+export async function describeCauses(context: CommandContext): Promise<readonly Finding[]> {
   const { dataDir } = context;
   const full = await describeFullDisk(dataDir);
   const client = new ControlClient(dataDir);
-  const causes = await Promise.all([client.hostFaults(), client.diagnose()]);
-  return [full ?? [], ...causes].flat().map((line) => withCommands(line, context));
+  const [ofHost, diagnosis] = await Promise.all([client.hostFaults(), client.diagnose()]);
+  const found = [...faults(...(full === undefined ? ofHost : [full, ...ofHost])), ...warnings(...diagnosis)];
+  return found.map(({ level, text }) => ({ level, text: withCommands(text, context) }));
 }
+
+/** Follows a start with the causes that its supervisor reports. */
+export const supervisorProgress = (status: () => Promise<ClusterStatus>, context: CommandContext) => ({
+  status,
+  causes: async () => await describeCauses(context),
+});
 
 /**
  * Prints each completed startup phase, and the pending processes and the causes if a phase is slow.
  * @returns the status of the ready cluster, with the seconds that these lines have counted; undefined after the timeout
  */
-export async function showProgress(
-  status: () => Promise<ClusterStatus>,
-  { machine: { processes }, timeoutMs, noQuorumAdvice, keepsWaiting }: Supervised,
-  context: CommandContext,
-): Promise<ClusterStatus | undefined> {
-  const { print, signal } = context;
+export async function showProgress<T extends Progress>(
+  { status, causes }: ProgressSource<T>,
+  { processes, timeoutMs, noQuorumAdvice, keepsWaiting }: Supervised,
+  { print, signal }: Pick<CommandContext, 'print' | 'signal'>,
+): Promise<(T & { readonly readySeconds: number }) | undefined> {
   let lastCause: string | undefined;
   const isRejected = ({ role, exit, restarts, state }: ClusterStatus['processes'][number]): boolean =>
     role !== 'kv' && state === 'exited' && exit === USAGE_EXIT && restarts >= REJECTIONS_MAX;
@@ -95,7 +106,7 @@ export async function showProgress(
       }
       if (performance.now() - saidAt > REPORT_PENDING_AFTER_MS) {
         say(`  waiting for ${shortList(missing) || 'nodes to be Ready'} (${seconds()})`);
-        const [cause] = await describeCauses(context);
+        const cause = (await causes())[0]?.text;
         if (cause !== undefined && cause !== lastCause) say(cause.replaceAll(/^/gmu, '    '));
         lastCause = cause;
       }
@@ -109,7 +120,7 @@ export async function showProgress(
   elapsed = (performance.now() - started) / 1000;
   const missing = (await status()).processes.filter(({ state }) => state !== 'running');
   print(`not ready after ${seconds()}: ${shortList(missing.map(({ name }) => name)) || 'nodes'}`);
-  for (const line of await describeCauses(context)) print(line.replaceAll(/^/gmu, '  '));
+  for (const { text } of await causes()) print(text.replaceAll(/^/gmu, '  '));
   const members = processes.filter(({ role }) => role === 'kv').length;
   const failed = missing.filter(
     ({ role, state, exit }) => role === 'kv' && (state === 'waiting' || exit !== undefined),

@@ -28,12 +28,13 @@ const stopOrder: readonly (readonly Role[])[] = [
 
 /**
  * Stops the pods, then the processes, with the API servers and the store last.
+ * @param hasLostDataDir whether the data directory is being deleted or was moved
  * @returns an error message for each remaining container or mount
  */
 export async function shutDown(
   processes: ProcessSet,
   cleanup: NodeCleanup,
-  hasLostDataDir: () => boolean,
+  { hasLostDataDir }: { readonly hasLostDataDir: boolean },
 ): Promise<readonly string[]> {
   const { dataDir } = processes.options;
   await reserveOf(dataDir).release();
@@ -43,7 +44,7 @@ export async function shutDown(
   const nodes = Promise.all(
     processes.withRoles(['kubelet']).map(async (each) => {
       await each.stop(STOP_GRACE_MS);
-      if (!hasLostDataDir() || runtimes.length === 0)
+      if (!hasLostDataDir || runtimes.length === 0)
         return await cleanup.run(each.spec, processes.logFile(each.spec.name));
       // containerd cannot stop a sandbox without its files. The release of the host kills the containers.
       return await Promise.all(volumeDirectories([each.spec]).map(unmountTree)).then(
@@ -60,7 +61,7 @@ export async function shutDown(
   for (const roles of stopOrder) await stopRoles(processes, roles);
   await processes.flushProcessTable();
   // The next start would take it for the user's file.
-  if (hasLostDataDir()) await rm(join(dataDir, files.processes), { force: true });
+  if (hasLostDataDir) await rm(join(dataDir, files.processes), { force: true });
   return errors;
 }
 

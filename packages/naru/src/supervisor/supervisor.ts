@@ -5,16 +5,14 @@ import type { Probe } from '../health/readiness.ts';
 import { NodeCleanup } from '../host/processes/node-cleanup.ts';
 import type { AgreementStatus } from '../spec/agreement.ts';
 import { reserveOf } from '../state/disk-space.ts';
+import { HealthWatch, type WatchOptions } from './health-watch.ts';
 import type { ManagedProcess, ProcessStatus } from './processes/managed-process.ts';
 import { ProcessControl } from './processes/process-control.ts';
 import { ProcessSet, type ProcessSetOptions } from './processes/process-set.ts';
-import { Readiness, type StoreGrace } from './readiness.ts';
 import { shutDown } from './shutdown.ts';
 
-interface SupervisorOptions extends ProcessSetOptions {
-  /** The saved --extra-config, which the processes' flags already include. */
-  readonly extraConfig?: readonly string[] | undefined;
-  /** Receives the progress of a stop. */
+export interface SupervisorOptions extends ProcessSetOptions {
+  /** Receives the notices, and the progress of a stop. */
   readonly print?: (line: string) => void;
   /** How long the API's clients wait for an API server to listen. Default: 3 s. */
   readonly listenWaitMs?: number;
@@ -47,16 +45,12 @@ const LISTEN_WAIT_MS = 3000;
 
 /** Runs a cluster's processes on this machine, from their start to their stop. */
 export class Supervisor implements AsyncDisposable {
-  /** Shown in the status. */
-  agreement: AgreementStatus | undefined;
-  /** Set before the stop, if the data directory is being deleted or was moved. */
-  hasLostDataDir = false;
   readonly processes: ProcessSet;
-  readonly readiness: Readiness;
   readonly control: ProcessControl;
   readonly #options: SupervisorOptions;
   readonly #stop = new AbortController();
   readonly #notices: string[] = [];
+  #watch: HealthWatch | undefined;
   #loops: Promise<unknown>[] = [];
   readonly #cleanup: NodeCleanup;
   readonly #startedAt = new Date().toISOString();
@@ -72,8 +66,7 @@ export class Supervisor implements AsyncDisposable {
     };
     this.#cleanup = new NodeCleanup({ command, env, print });
     this.processes = new ProcessSet(options, this.#stop.signal);
-    this.readiness = new Readiness(this.processes, options.extraConfig);
-    this.control = new ProcessControl(this.processes, () => this.readiness.probe);
+    this.control = new ProcessControl(this.processes, () => this.#watch?.probe);
   }
 
   /** Ends the supervision, and leaves the processes and pods to a later supervisor. `stop` does nothing afterwards. */
@@ -89,7 +82,7 @@ export class Supervisor implements AsyncDisposable {
    * Starts all processes; each waits for its own dependencies. `status().ready` reports readiness. The API's clients start once an API
    * server listens: it holds their requests until it is ready, whereas a refused connection would send them into backoff.
    */
-  async start(probe: Probe, grace?: StoreGrace): Promise<void> {
+  async start(probe: Probe, options?: WatchOptions): Promise<void> {
     await this.processes.prepareLogs();
     const servers = this.processes.withRoles(['kv', 'apiserver', 'containerd']);
     for (const each of servers) each.start();
@@ -97,11 +90,8 @@ export class Supervisor implements AsyncDisposable {
     const listening = apiserver && this.#untilListening(apiserver);
     for (const each of this.processes.all)
       if (!servers.includes(each)) each.start(listening && (async () => await listening.then(() => each.spec.args)));
-    this.#loops = [
-      this.readiness.watch(probe, grace),
-      this.processes.maintainFiles(),
-      reserveOf(this.#options.dataDir).create(),
-    ];
+    this.#watch = new HealthWatch(this.processes, probe, options);
+    this.#loops = [this.#watch.run(), this.processes.maintainFiles(), reserveOf(this.#options.dataDir).create()];
   }
 
   async #untilListening(server: ManagedProcess): Promise<void> {
@@ -111,7 +101,7 @@ export class Supervisor implements AsyncDisposable {
   }
 
   status(): ClusterStatus {
-    const { readySeconds, readyNodes } = this.readiness;
+    const { seconds: readySeconds, readyNodes = [] } = this.#watch?.readiness ?? {};
     return {
       supervisorPid: process.pid,
       version: installedVersion,
@@ -121,13 +111,18 @@ export class Supervisor implements AsyncDisposable {
       readyNodes: readyNodes.length,
       processes: this.processes.statuses(),
       notices: this.#notices,
-      agreement: this.agreement,
       ...(this.#stop.signal.aborted ? { stopping: true } : {}),
     };
   }
 
-  /** Stores a message for the `--detach` command that is waiting for readiness. */
-  addNotice(text: string): void {
+  /** See `HealthWatch.diagnose`. */
+  async diagnose(): Promise<readonly string[]> {
+    return (await this.#watch?.diagnose()) ?? [];
+  }
+
+  /** Prints a message, and keeps it for the `--detach` command that is waiting for readiness. */
+  notify(text: string): void {
+    this.#options.print?.(text);
     this.#notices.push(text);
   }
 
@@ -147,8 +142,8 @@ export class Supervisor implements AsyncDisposable {
   }
 
   /** See `shutDown`. */
-  async stop(): Promise<readonly string[]> {
-    if (!this.#stop.signal.aborted) this.#stopped.resolve(this.#stopInOrder());
+  async stop({ hasLostDataDir = false } = {}): Promise<readonly string[]> {
+    if (!this.#stop.signal.aborted) this.#stopped.resolve(this.#stopInOrder({ hasLostDataDir }));
     return await this.stopped;
   }
 
@@ -156,9 +151,9 @@ export class Supervisor implements AsyncDisposable {
     await this.stop();
   }
 
-  async #stopInOrder(): Promise<readonly string[]> {
+  async #stopInOrder(circumstances: Parameters<typeof shutDown>[2]): Promise<readonly string[]> {
     this.#stop.abort();
     await Promise.all(this.#loops);
-    return await shutDown(this.processes, this.#cleanup, () => this.hasLostDataDir);
+    return await shutDown(this.processes, this.#cleanup, circumstances);
   }
 }

@@ -3,14 +3,22 @@ import { cidrCovers, cidrsOverlap, formatCidr, formatIp, hostCidrOf, parseCidr, 
 import { messageOf, shellWord, UsageError } from '@naru/component';
 import { ROUTE_PROTOCOL, runProgram } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
-import { describeRange, listRanges, rangesOf, withFreeRanges, type AddressRange } from '../../spec/address-ranges.ts';
-import { specOf, type Nodes } from '../../spec/cluster-spec.ts';
+import { describeRange, listRanges, withFreeRanges, type AddressRange } from '../../spec/address-ranges.ts';
 import type { AddressRanges, ClusterOptions } from '../../spec/options.ts';
 import { findOtherOwner } from '../machine-claim.ts';
 
 /** A wider route stands in for the default route, as a VPN's 0.0.0.0/1 does, and says nothing about the addresses in use. */
 const PREFIX_LENGTH_MIN = 8;
 const NAMED_MAX = 3;
+
+/** The routes that nodes add to the host, which other programs' routes may overlap. */
+export interface NodeRoutes {
+  readonly ranges: AddressRanges;
+  /** The interfaces whose routes are the nodes' own. */
+  readonly devices: readonly string[];
+  /** The range of which the user's network plugin routes parts. */
+  readonly pluginCidr?: string | undefined;
+}
 
 interface HostRoute {
   readonly cidr: Cidr;
@@ -52,25 +60,18 @@ interface Survey {
   readonly routes: readonly HostRoute[];
 }
 
-async function survey(nodes: Nodes): Promise<Survey> {
-  if (nodes.kind === 'containerd' && nodes.options.rootless === undefined) {
-    const routes = (await readRoutes()).filter(({ device }) => device !== nodes.network.hostInterface);
-    return { ranges: rangesOf(nodes.options), routes };
-  }
-  if (nodes.kind !== 'host') return { ranges: {}, routes: [] };
-  const { bridge, localInterface, options } = nodes.node;
-  const own = new Set([bridge, localInterface?.name, 'kube-ipvs0']);
-  // The user's network plugin routes parts of the pod range.
-  const ofPlugin = options.network.cni === 'none' ? listRanges({ podCidr: options.network.podCidr }) : [];
+async function survey(own: NodeRoutes | undefined): Promise<Survey> {
+  if (own === undefined) return { ranges: {}, routes: [] };
+  const ofPlugin = listRanges({ podCidr: own.pluginCidr });
   const routes = (await readRoutes()).filter(
-    ({ device, cidr }) => !own.has(device) && !ofPlugin.some((range) => cidrCovers(range.cidr, cidr)),
+    ({ device, cidr }) => !own.devices.includes(device) && !ofPlugin.some((range) => cidrCovers(range.cidr, cidr)),
   );
-  return { ranges: options.network, routes };
+  return { ranges: own.ranges, routes };
 }
 
 /** A start does not depend on the routes being readable. `describeOverlaps` reports the failure. */
-const surveyIfPossible = async (nodes: Nodes): Promise<Survey> =>
-  await survey(nodes).catch(() => ({ ranges: {}, routes: [] }));
+const surveyIfPossible = async (own: NodeRoutes | undefined): Promise<Survey> =>
+  await survey(own).catch(() => ({ ranges: {}, routes: [] }));
 
 interface Overlap {
   readonly range: AddressRange;
@@ -92,9 +93,9 @@ function describeOverlap({ range, routes }: Overlap): string {
 }
 
 /** The lines of a warning about the addresses that the nodes hide; none if there is no overlap. */
-export async function describeOverlaps(nodes: Nodes): Promise<readonly string[]> {
+export async function describeOverlaps(own: NodeRoutes | undefined): Promise<readonly string[]> {
   try {
-    const overlaps = overlapsOf(await survey(nodes));
+    const overlaps = overlapsOf(await survey(own));
     if (overlaps.length === 0) return [];
     const flags = new Set(overlaps.map(({ range }) => `--${range.flag}`));
     return [
@@ -112,18 +113,20 @@ export async function describeOverlaps(nodes: Nodes): Promise<readonly string[]>
  */
 export async function chooseRanges(
   requested: ClusterOptions,
+  own: NodeRoutes | undefined,
 ): Promise<{ readonly options: ClusterOptions; readonly notes: readonly string[] }> {
-  const found = await surveyIfPossible(specOf(requested).nodes);
+  const found = await surveyIfPossible(own);
   for (const { range, routes } of overlapsOf({ ...found, ranges: requested })) {
-    const own = routes.find(({ isAddress }) => isAddress);
-    if (own !== undefined)
+    const address = routes.find(({ isAddress }) => isAddress);
+    if (address !== undefined)
       throw new UsageError(
-        `--${range.flag} ${formatCidr(range.cidr)}: contains this host's address ${formatIp(own.cidr)} (${own.device}); choose another range`,
+        `--${range.flag} ${formatCidr(range.cidr)}: contains this host's address ${formatIp(address.cidr)} (${address.device}); choose another range`,
       );
   }
   const options = withFreeRanges(
     requested,
     found.routes.map(({ cidr }) => cidr),
+    found.ranges,
   );
   const notes = overlapsOf(found).flatMap((overlap) => {
     const { option, cidr } = overlap.range;
@@ -135,8 +138,8 @@ export async function chooseRanges(
 }
 
 /** @throws RefusedError if another cluster on this host routes one of the ranges, since each would replace the other's routes */
-export async function refuseRangesOfOthers(nodes: Nodes, dataDir: string): Promise<void> {
-  for (const { range, routes } of overlapsOf(await surveyIfPossible(nodes)))
+export async function refuseRangesOfOthers(own: NodeRoutes | undefined, dataDir: string): Promise<void> {
+  for (const { range, routes } of overlapsOf(await surveyIfPossible(own)))
     for (const { device } of routes.filter((each) => isClusterInterface(each.device))) {
       const owner = findOtherOwner({ runDir: `/run/${device}`, dataDir });
       if (owner !== undefined)

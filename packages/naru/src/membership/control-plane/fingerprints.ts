@@ -4,11 +4,12 @@ import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { readText } from '@naru/component';
 import type { EncryptionKeys } from '@naru/embedded/stored-data';
-import { keyFiles } from '../../backups/cluster-keys.ts';
+import { apiserverFlag } from '../../machine/control-plane-processes.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import type { MachineReport } from '../../spec/agreement.ts';
+import { keyFiles } from '../../spec/data-dir-layout.ts';
 import { ENCRYPTION_FLAG, mustAgree, parseConfigurationSetting, settingName } from '../../spec/extra-config.ts';
-import { optionTable } from '../../spec/options.ts';
-import { apiserverFlag, type ControlPlane } from '../../spec/topology.ts';
+import { sharedRows } from '../../spec/option-rows.ts';
 
 /**
  * A file is hashed by content, not by path. The fingerprints are keyed with the CA's key, which prevents offline guessing of a
@@ -18,10 +19,8 @@ export async function fingerprintSettings({ options, pki }: ControlPlane): Promi
   const read = async (path: string): Promise<string> =>
     (await readFile(resolve(options.dataDir, path), 'utf8').catch(() => '')).trim();
   const values: (readonly [name: string, value: string])[] = [];
-  for (const { flag, option } of optionTable.filter(({ isShared }) => isShared)) {
-    const value = options[option];
-    if (value !== undefined && value !== false) values.push([`--${flag}`, String(value).split(',').toSorted().join()]);
-  }
+  for (const { flag, value } of sharedRows(options))
+    if (value !== false) values.push([`--${flag}`, String(value).split(',').toSorted().join()]);
   for (const setting of options.extraConfig?.filter(mustAgree) ?? []) {
     const path = parseConfigurationSetting(setting)?.path;
     values.push([`--extra-config ${settingName(setting)}`, path === undefined ? setting : await read(path)]);

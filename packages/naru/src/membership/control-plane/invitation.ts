@@ -6,18 +6,18 @@ import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:
 import { readFile } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { UsageError } from '@naru/component';
-import { keyFiles } from '../../backups/cluster-keys.ts';
 import { RefusedError } from '../../base/errors.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { damagedCredentials, readPem } from '../../pki/pem-files.ts';
+import { keyFiles } from '../../spec/data-dir-layout.ts';
 import {
   isForControlPlane,
   mergeExtraConfig,
   parseConfigurationSetting,
   settingName,
 } from '../../spec/extra-config.ts';
-import { isInherited } from '../../spec/option-rows.ts';
-import { hasEgress, optionTable, type ClusterOptions } from '../../spec/options.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
+import { inheritedOptions } from '../../spec/option-rows.ts';
+import type { ClusterOptions } from '../../spec/options.ts';
 
 /** Where a joined machine keeps the TLS files of an external etcd, relative to `pki`. */
 export const etcdFiles = {
@@ -44,9 +44,8 @@ async function digestOf(value: string): Promise<string | undefined> {
 }
 
 /** @throws RefusedError if a key is missing */
-export async function collectInvitation({ pki, options }: ControlPlane): Promise<Invitation> {
+export async function collectInvitation({ pki, options, nodes }: ControlPlane): Promise<Invitation> {
   const { portBase, etcd } = options;
-  const shared = optionTable.filter(isInherited).map(({ option }) => [option, options[option]]);
   const sources = [
     ...keyFiles.map((name) => [name, join(pki, name)] as const),
     ...(['ca', 'cert', 'key'] as const).map((kind) => [etcdFiles[kind], etcd?.[kind]] as const),
@@ -69,10 +68,10 @@ export async function collectInvitation({ pki, options }: ControlPlane): Promise
   return {
     files,
     options: {
-      ...(Object.fromEntries(shared) as Partial<ClusterOptions>),
+      ...inheritedOptions(options),
       portBase,
       backups,
-      egress: hasEgress(options),
+      egress: nodes.hasEgress,
       extraConfig,
     },
     etcdServers: etcd?.servers,

@@ -3,24 +3,28 @@ import { join } from 'node:path';
 import { isStatusError, nodes, secrets } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
-import { keyFiles } from '../../backups/cluster-keys.ts';
 import { RefusedError } from '../../base/errors.ts';
-import { addressesOf, withListenIpv6 } from '../../host/host-addresses.ts';
+import { addressesOf } from '../../host/host-addresses.ts';
 import { requireIngressProxy } from '../../host/ingress-proxy.ts';
 import { describePortConflict } from '../../host/port-conflict.ts';
+import { reconfigure } from '../../machine/describe-machine.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
+import { joiningCluster } from '../../machine/resolve-cluster.ts';
+import { saveMachine } from '../../machine/saved-machine.ts';
+import type { NodeIdentity } from '../../nodes/nodes.ts';
 import { CertificateAuthority } from '../../pki/certificate-authority.ts';
 import { writePrivate, writePublic } from '../../pki/pem-files.ts';
 import type { ListMark } from '../../spec/agreement.ts';
-import { files } from '../../spec/data-dir-layout.ts';
+import { files, keyFiles } from '../../spec/data-dir-layout.ts';
+import type { HostRuntime } from '../../spec/host-runtime.ts';
 import type { MachineList } from '../../spec/machines.ts';
 import { withoutDefaults } from '../../spec/option-rows.ts';
-import type { ClusterOptions, JoinedMachineOptions, RowOptions } from '../../spec/options.ts';
+import type { ClusterOptions, RowOptions } from '../../spec/options.ts';
 import { ANY_ADDRESS } from '../../spec/ports.ts';
 import { initialMembers } from '../../spec/store-members.ts';
-import { describeCluster } from '../../spec/topology.ts';
 import { saveAgreement } from '../../state/agreement-file.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
-import { saveMachineList, saveOptions } from '../../state/saved-options.ts';
+import { saveMachineList } from '../../state/machine-list-file.ts';
 import { resetRecord } from '../../store/store-record.ts';
 import { TOKEN_NAMESPACE, type ClusterSettings } from '../joining/cluster-objects.ts';
 import { fetchClusterCa, fetchSettings } from '../joining/discovery.ts';
@@ -40,18 +44,19 @@ const JOIN_CERTIFICATE_MS = 3_600_000;
 
 export interface ControlPlaneJoin extends Pick<
   ClusterOptions,
-  'listenIpv6' | 'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig'
+  'listenIpv6' | 'dataDir' | 'registries' | 'extraConfig'
 > {
   /** This machine's own --backup-dir. */
   readonly backupDir?: string | undefined;
   /** Called once the cluster has accepted the machine, before it is listed. */
   readonly prepare?: (() => Promise<void>) | undefined;
+  readonly hostRuntime: HostRuntime | undefined;
   readonly rowOptions: RowOptions;
   readonly server: string;
   readonly token: string;
   readonly caHash: string;
   readonly certificateKey: string;
-  readonly machine: Omit<JoinedMachineOptions, 'nodeGateway'>;
+  readonly machine: Omit<NodeIdentity, 'nodeGateway'>;
 }
 
 /** @throws UsageError */
@@ -69,18 +74,17 @@ async function fetchInvitation(request: ControlPlaneJoin): Promise<readonly [Inv
   return [unseal(Buffer.from(secret.data?.[INVITATION_FIELD] ?? '', 'base64'), certificateKey), settings];
 }
 
-async function optionsOf(
+async function clusterOf(
   { dataDir, machine, listenIpv6, registries, hostRuntime, extraConfig, rowOptions, backupDir }: ControlPlaneJoin,
   invitation: Invitation,
   settings: ClusterSettings,
-): Promise<ClusterOptions> {
+): Promise<ControlPlane> {
   const { etcdServers: servers } = invitation;
   const pathOf = (name: string): string | undefined =>
     name in invitation.files ? join(dataDir, files.pki, name) : undefined;
-  return {
+  const options = {
     ...invitation.options,
     ...(withoutDefaults(rowOptions) as Partial<ClusterOptions>),
-    ...(hostRuntime === undefined ? { runtime: 'containerd' } : { runtime: 'remote', hostRuntime, egress: undefined }),
     dataDir,
     kv: 1,
     apiservers: 1,
@@ -91,14 +95,14 @@ async function optionsOf(
     ...(backupDir !== undefined && { backups: { ...invitation.options.backups, dir: backupDir } }),
     registries: { ...settings.registries, ...registries },
     extraConfig: await inheritExtraConfig(invitation, extraConfig),
-    machine: { ...machine, nodeGateway: settings.network.nodeGateway },
   };
+  return joiningCluster(options, { ...machine, nodeGateway: settings.network.nodeGateway }, hostRuntime);
 }
 
 /** Adds this machine to the list, with a certificate from the CA that it now has. @throws RefusedError */
 async function register(
   { server, machine: { name, address }, prepare }: ControlPlaneJoin,
-  options: ClusterOptions,
+  { options, apiserverPort }: ControlPlane,
   keys: Invitation['files'],
 ): Promise<readonly [MachineList, ListMark]> {
   const ca = await CertificateAuthority.load({ cert: keys['ca.crt'] ?? '', key: keys['ca.key'] ?? '' });
@@ -111,7 +115,7 @@ async function register(
     throw new RefusedError(
       `the cluster already has a node ${name}, at ${theirs}; choose another --node-name, or run \`kubectl delete node ${name}\``,
     );
-  const joining = { name, address, server: `https://${address}:${describeCluster(options).apiserverPort}` };
+  const joining = { name, address, server: `https://${address}:${apiserverPort}` };
   const port = initialMembers(options)[0]?.port;
   const registry = new MachineRegistry(client);
   withJoined((await registry.read()) ?? [], joining, port);
@@ -130,12 +134,11 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
     throw new UsageError(`${machine.address} is not a network address of this host; check --node-ip`);
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   const [invitation, settings] = await fetchInvitation(request);
-  const options = withListenIpv6(await optionsOf(request, invitation, settings));
-  const controlPlane = describeCluster(options);
+  const controlPlane = await clusterOf(request, invitation, settings);
   await requireIngressProxy(controlPlane);
   const taken = await describePortConflict(controlPlane.processes, undefined);
   if (taken !== undefined) throw new RefusedError(taken);
-  const [machines, list] = await register(request, options, invitation.files);
+  const [machines, list] = await register(request, controlPlane, invitation.files);
   await recordClaim();
   for (const name of [...keyFiles, ...Object.values(etcdFiles)]) {
     const text = invitation.files[name];
@@ -143,9 +146,9 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
       await (name.endsWith('.key') ? writePrivate : writePublic)(join(controlPlane.pki, name), text);
   }
   // The member then never bootstraps a store of its own.
-  if (options.etcd === undefined) await resetRecord(describeCluster({ ...options, machines }));
+  if (controlPlane.etcd === undefined) await resetRecord(reconfigure(controlPlane, { machines }));
   await saveMachineList(dataDir, machines);
   await saveAgreement(dataDir, { list, served: [] });
   // Last, so that an interrupted join can be repeated.
-  await saveOptions(options);
+  await saveMachine(controlPlane);
 }

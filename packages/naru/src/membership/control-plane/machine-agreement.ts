@@ -5,6 +5,7 @@ import type { EncryptionKeys } from '@naru/embedded/stored-data';
 import { MustNotServeError } from '../../base/errors.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
 import type { Prepare } from '../../host/processes/component-command.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import {
   decide,
   forced,
@@ -19,7 +20,6 @@ import {
 } from '../../spec/agreement.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { toArgs, type ProcessSpec } from '../../spec/process-spec.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
 import { readAgreement, saveAgreement } from '../../state/agreement-file.ts';
 import { fingerprintSettings, readEncryptionKeys } from './fingerprints.ts';
 import { observePeers, type PeerProbe } from './observe-peers.ts';

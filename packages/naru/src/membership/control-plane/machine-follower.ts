@@ -8,12 +8,13 @@ import { isDeepStrictEqual } from 'node:util';
 import type { RestClient } from '@naru/client';
 import { writeDurably } from '@naru/component';
 import { acceptsConnections } from '../../health/health-probe.ts';
+import { reconfigure } from '../../machine/describe-machine.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import type { ListMark } from '../../spec/agreement.ts';
 import { files } from '../../spec/data-dir-layout.ts';
-import type { ListedMember, Machine, MachineList } from '../../spec/machines.ts';
+import type { ListedMachine, ListedMember, MachineList } from '../../spec/machines.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import { describeCluster, type ControlPlane } from '../../spec/topology.ts';
-import { readMachineList, saveMachineList } from '../../state/saved-options.ts';
+import { readMachineList, saveMachineList } from '../../state/machine-list-file.ts';
 import { storeMembersOf } from '../../store/cluster-access.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
@@ -60,7 +61,7 @@ export class MachineFollower implements AsyncDisposable {
     this.#print = print;
   }
 
-  /** The controlPlane with the latest list of machines. */
+  /** This machine, with the latest list of machines. */
   get controlPlane(): ControlPlane {
     return this.#controlPlane;
   }
@@ -70,7 +71,7 @@ export class MachineFollower implements AsyncDisposable {
     return this.#controlPlane.processes.find(({ name }) => name === spec.name) ?? spec;
   }
 
-  /** Calls `listener` with each changed controlPlane, before the processes learn of it, until the result is disposed. */
+  /** Calls `listener` with each change of it, before the processes learn of it, until the result is disposed. */
   subscribe(listener: Listener): Disposable {
     this.#listeners.add(listener);
     return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
@@ -155,7 +156,7 @@ export class MachineFollower implements AsyncDisposable {
     await this.#disconnect();
   }
 
-  async #changeMembers(list: MachineList, own: Machine | undefined, ports: Ports): Promise<void> {
+  async #changeMembers(list: MachineList, own: ListedMachine | undefined, ports: Ports): Promise<void> {
     const { admin, registry } = ports;
     for (const member of own?.members ?? []) if (member.replace !== undefined) await this.#replace(member, registry);
     const unlisted = this.#controlPlane.members.find(({ name }) => !this.isListed(name));
@@ -209,7 +210,7 @@ export class MachineFollower implements AsyncDisposable {
   async #adopt(machines: MachineList): Promise<void> {
     const { options } = this.#controlPlane;
     if (isDeepStrictEqual(machines, options.machines)) return;
-    const controlPlane = describeCluster({ ...options, machines });
+    const controlPlane = reconfigure(this.#controlPlane, { machines });
     await saveMachineList(options.dataDir, machines);
     for (const listener of this.#listeners) await listener(controlPlane);
     this.#controlPlane = controlPlane;

@@ -1,7 +1,7 @@
 import { configMaps, isStatusError, type ConfigMap } from '@naru/api';
 import type { RestClient } from '@naru/client';
 import type { ListMark } from '../../spec/agreement.ts';
-import { decodeMachines, encodeMachines, MACHINES, type Machine } from '../../spec/machines.ts';
+import { decodeMachines, encodeMachines, MACHINES, type ListedMachine } from '../../spec/machines.ts';
 
 const ATTEMPTS_MAX = 10;
 
@@ -15,19 +15,21 @@ export class MachineRegistry {
   }
 
   /** Undefined if the ConfigMap does not exist. */
-  async read(): Promise<readonly Machine[] | undefined> {
+  async read(): Promise<readonly ListedMachine[] | undefined> {
     const found = await this.#get();
     this.#version = Number(found?.metadata.resourceVersion ?? 0);
     return found && decodeMachines(found.data);
   }
 
   /** Identifies the list that `read` or `update` has just returned. */
-  markOf(machines: readonly Machine[]): ListMark {
+  markOf(machines: readonly ListedMachine[]): ListMark {
     return { version: this.#version, addresses: machines.map(({ address }) => address) };
   }
 
   /** Applies `change` to the latest list, and again after a concurrent update. @returns the new list */
-  async update(change: (machines: readonly Machine[]) => readonly Machine[]): Promise<readonly Machine[]> {
+  async update(
+    change: (machines: readonly ListedMachine[]) => readonly ListedMachine[],
+  ): Promise<readonly ListedMachine[]> {
     const { namespace } = MACHINES;
     for (let attempt = 1; ; attempt++) {
       const found = await this.#get();

@@ -1,10 +1,10 @@
 /** Collects the inputs of `decide` from the other control-plane machines and the store's members. */
 import type { Member } from '@naru/etcd';
 import type { HealthProbe } from '../../health/health-probe.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import type { MachineReport, Observation, StoreMark } from '../../spec/agreement.ts';
-import type { Machine } from '../../spec/machines.ts';
+import type { ListedMachine } from '../../spec/machines.ts';
 import { monitoringPortOf, REPORT_PATH } from '../../spec/ports.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
 import { parseReport } from '../../state/agreement-file.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
 import type { StoreStatus } from '../../store/store-status.ts';
@@ -15,7 +15,7 @@ export type PeerProbe = Pick<HealthProbe, 'fetch'> & { readonly store: Pick<Stor
 const EXTERNAL: StoreMark = { id: 'etcd', revision: 0 };
 
 /** Undefined if the machine does not respond. */
-async function fetchReport(machine: Machine, probe: PeerProbe): Promise<MachineReport | undefined> {
+async function fetchReport(machine: ListedMachine, probe: PeerProbe): Promise<MachineReport | undefined> {
   try {
     const { statusCode, text } = await probe.fetch(
       `https://${machine.address}:${monitoringPortOf(machine.server)}${REPORT_PATH}`,
@@ -43,7 +43,7 @@ async function membersOf({ members, statuses }: StoreState, probe: PeerProbe): P
 
 export async function observePeers(
   { etcd, members, options }: ControlPlane,
-  peers: readonly Machine[],
+  peers: readonly ListedMachine[],
   probe: PeerProbe,
 ): Promise<Observation> {
   const [state, ...reports] = await Promise.all([

@@ -6,11 +6,12 @@ import { UsageError } from '@naru/component';
 import { until } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
+import { reconfigure } from '../../machine/describe-machine.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { MACHINES } from '../../spec/machines.ts';
+import { loopbackServerOf } from '../../spec/problems.ts';
 import { initialMembers } from '../../spec/store-members.ts';
-import { describeCluster, type ControlPlane } from '../../spec/topology.ts';
-import { loopbackServerOf } from '../../spec/validate-options.ts';
-import { saveMachineList } from '../../state/saved-options.ts';
+import { saveMachineList } from '../../state/machine-list-file.ts';
 import { listNames } from '../../store/store-advice.ts';
 import { grant, group, TOKEN_NAMESPACE, user, type ManagedObject } from '../joining/cluster-objects.ts';
 import { collectInvitation, INVITATION_FIELD, invitationName, seal } from './invitation.ts';
@@ -33,18 +34,18 @@ async function listFirstMachine(
   const down = names.filter((name) => !statuses.some(({ member, hasLeader }) => member === name && hasLeader));
   if (down.length > 0)
     throw new RefusedError(`the store members must restart one at a time, so first repair ${listNames(down)}`);
-  const name = options.machine?.name ?? hostname().toLowerCase();
+  const name = controlPlane.nodes.identity?.name ?? hostname().toLowerCase();
   const self = { name, address, server: `https://${address}:${apiserverPort}`, members: initialMembers(options) };
   // A list that exists already came from a backup, and names the machines of the cluster that was backed up.
   await new MachineRegistry(client).update(() => [self]);
   const machines = { self, others: [] };
   await saveMachineList(options.dataDir, machines);
-  return describeCluster({ ...options, machines });
+  return reconfigure(controlPlane, { machines });
 }
 
 /** Makes the store reachable from other machines, and waits until it is. @throws UsageError or RefusedError */
 export async function openControlPlane(before: ControlPlane, address: string, client: RestClient): Promise<void> {
-  if (before.place.kind !== 'local')
+  if (!before.place.isOnHostNetwork)
     throw new UsageError('--control-plane requires a cluster that runs as root in the network of its host');
   if (before.options.compact === true)
     throw new UsageError(

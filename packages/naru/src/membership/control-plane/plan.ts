@@ -1,7 +1,7 @@
 /** Decides how the control plane's membership changes, and which failures it tolerates. Pure. */
 import type { Member } from '@naru/etcd';
 import { RefusedError } from '../../base/errors.ts';
-import type { Machine, MachineList } from '../../spec/machines.ts';
+import type { ListedMachine, MachineList } from '../../spec/machines.ts';
 import { remoteMembers } from '../../spec/store-members.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
@@ -20,10 +20,10 @@ const numberOf = (name: string): number => Number(name.slice('kv-'.length));
  * @throws RefusedError
  */
 export function withJoined(
-  machines: readonly Machine[],
-  joining: Omit<Machine, 'members'>,
+  machines: readonly ListedMachine[],
+  joining: Omit<ListedMachine, 'members'>,
   port: number | undefined,
-): readonly Machine[] {
+): readonly ListedMachine[] {
   const before = machines.find(({ address }) => address === joining.address);
   const others = machines.filter((each) => each !== before);
   const inTheWay =
@@ -40,7 +40,7 @@ export function withJoined(
 }
 
 /** Removes members from the list, and the machines that are named or have no member left. */
-export function without(machines: readonly Machine[], names: readonly string[]): readonly Machine[] {
+export function without(machines: readonly ListedMachine[], names: readonly string[]): readonly ListedMachine[] {
   return machines.flatMap((machine) => {
     const members = machine.members.filter(({ name }) => !names.includes(name));
     const isGone = names.includes(machine.name) || (members.length === 0 && machine.members.length > 0);
@@ -50,10 +50,10 @@ export function without(machines: readonly Machine[], names: readonly string[]):
 
 /** Sets or clears the request to replace a member. */
 export function withReplacement(
-  machines: readonly Machine[],
+  machines: readonly ListedMachine[],
   name: string,
   replace: string | undefined,
-): readonly Machine[] {
+): readonly ListedMachine[] {
   return machines.map((machine) => ({
     ...machine,
     members: machine.members.map((member) => (member.name === name ? { ...member, replace } : member)),
@@ -64,7 +64,7 @@ const isHealthy = ({ id }: Member, { statuses }: StoreState): boolean =>
   statuses.some((status) => status.id === id && status.hasLeader);
 
 /** The number of a machine's members that vote and respond. */
-function healthyVoters(machine: Machine, state: StoreState): number {
+function healthyVoters(machine: ListedMachine, state: StoreState): number {
   const entries = remoteMembers(machine).flatMap((member) => entryOf(member, state.members) ?? []);
   return entries.filter((entry) => !entry.isLearner && isHealthy(entry, state)).length;
 }
@@ -80,7 +80,7 @@ export function findRemovalObstacle(ids: readonly bigint[], state: StoreState): 
 }
 
 /** Whether a machine has more members than it needs, given the number of other machines that have one. */
-export const hasSurplus = ({ members }: Machine, elsewhere: number): boolean =>
+export const hasSurplus = ({ members }: ListedMachine, elsewhere: number): boolean =>
   elsewhere > 0 && members.length > Math.max(1, MEMBERS_MIN - elsewhere);
 
 /** The member that this machine should give up because other machines now have members; undefined if there is none. */
@@ -91,7 +91,7 @@ export function surplusMember({ self, others }: MachineList, state: StoreState):
 }
 
 /** How many machines may fail, in the worst case, before the store loses its quorum. */
-export function storeTolerance(machines: readonly Machine[], state: StoreState): number {
+export function storeTolerance(machines: readonly ListedMachine[], state: StoreState): number {
   const needed = quorumOf(state.members?.filter(({ isLearner }) => !isLearner).length ?? Infinity);
   const votes = machines.map((machine) => healthyVoters(machine, state)).toSorted((a, b) => b - a);
   const leftAfter = (failures: number): number => votes.slice(failures).reduce((sum, each) => sum + each, 0);

@@ -6,7 +6,7 @@ import type { CommandContext } from '../../base/terminal.ts';
 import { addressesOf } from '../../host/host-addresses.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { ANY_ADDRESS } from '../../spec/ports.ts';
-import { forgetMachines } from '../../state/saved-options.ts';
+import { forgetMachines } from '../../state/machine-list-file.ts';
 import { setAside } from '../../store/member-launch.ts';
 import { adminClient } from '../admin-client.ts';
 import { savedRefusal } from './machine-agreement.ts';

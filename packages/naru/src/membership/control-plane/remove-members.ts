@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { UsageError } from '@naru/component';
 import type { Member } from '@naru/etcd';
 import { RefusedError } from '../../base/errors.ts';
-import type { Machine } from '../../spec/machines.ts';
+import type { ListedMachine } from '../../spec/machines.ts';
 import { remoteMembers } from '../../spec/store-members.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
@@ -34,7 +34,7 @@ export async function removeFromStore(admin: StoreAdmin, state: StoreState, { id
 }
 
 /** The store's entries for the members and machines of these names. @throws UsageError for an unknown name */
-function entriesOf(names: readonly string[], machines: readonly Machine[], members: readonly Member[]): Member[] {
+function entriesOf(names: readonly string[], machines: readonly ListedMachine[], members: readonly Member[]): Member[] {
   return names.flatMap((name) => {
     const machine = machines.find((each) => each.name === name);
     const listed = (machine === undefined ? machines : [machine])
@@ -68,10 +68,13 @@ async function safeIds(names: readonly string[], admin: StoreAdmin, registry: Ma
  * @returns the machines that are no longer listed
  * @throws UsageError or RefusedError
  */
-export async function removeMembers(names: readonly string[], options: RemovalOptions): Promise<readonly Machine[]> {
+export async function removeMembers(
+  names: readonly string[],
+  options: RemovalOptions,
+): Promise<readonly ListedMachine[]> {
   const { registry, admin, timeoutMs, signal } = options;
   const ids = admin === undefined ? [] : await safeIds(names, admin, registry);
-  let gone: readonly Machine[] = [];
+  let gone: readonly ListedMachine[] = [];
   await registry.update((machines) => {
     if (admin === undefined) entriesOf(names, machines, []);
     const left = without(machines, names);

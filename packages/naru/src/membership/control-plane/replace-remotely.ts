@@ -2,7 +2,7 @@ import { poll } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { entryOf, type ManagedMember } from '../../store/replacement-plan.ts';
 import type { StoreAdmin } from '../../store/store-admin.ts';
 import { adminClient } from '../admin-client.ts';

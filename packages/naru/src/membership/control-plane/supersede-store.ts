@@ -5,7 +5,7 @@ import { timeoutSignal } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import { addressesOf } from '../../host/host-addresses.ts';
 import type { StoreMark } from '../../spec/agreement.ts';
-import type { Machine } from '../../spec/machines.ts';
+import type { ListedMachine } from '../../spec/machines.ts';
 import { ANY_ADDRESS } from '../../spec/ports.ts';
 import { remoteMembers } from '../../spec/store-members.ts';
 import { saveAgreement } from '../../state/agreement-file.ts';
@@ -31,7 +31,7 @@ async function isServed(url: string, ca: readonly string[]): Promise<boolean> {
 }
 
 /** The distinct machines, without this host. */
-export function otherMachines(machines: readonly Machine[]): readonly Machine[] {
+export function otherMachines(machines: readonly ListedMachine[]): readonly ListedMachine[] {
   const own = addressesOf(ANY_ADDRESS);
   return [...new Map(machines.map((each) => [each.address, each])).values()].filter(
     ({ address }) => !own.includes(address),
@@ -39,8 +39,8 @@ export function otherMachines(machines: readonly Machine[]): readonly Machine[] 
 }
 
 /** @throws RefusedError if one of the machines runs an API server or a store member of the cluster with these CAs */
-export async function refuseWhileServed(machines: readonly Machine[], ca: readonly string[]): Promise<void> {
-  const serves = async (machine: Machine): Promise<boolean> => {
+export async function refuseWhileServed(machines: readonly ListedMachine[], ca: readonly string[]): Promise<void> {
+  const serves = async (machine: ListedMachine): Promise<boolean> => {
     const urls = [machine.server, ...remoteMembers(machine).map(({ clientUrl }) => clientUrl)];
     return (await Promise.all(urls.map(async (url) => await isServed(url, ca)))).includes(true);
   };
@@ -58,7 +58,7 @@ export async function refuseWhileServed(machines: readonly Machine[], ca: readon
 export async function recordSupersession(
   dataDir: string,
   store: StoreMark | undefined,
-  machines: readonly Machine[],
+  machines: readonly ListedMachine[],
 ): Promise<void> {
   const former = machines.length === 0 ? undefined : { untilMs: Date.now() + FORMER_MS, machines };
   await saveAgreement(dataDir, { store, former });

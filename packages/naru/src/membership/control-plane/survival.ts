@@ -1,21 +1,17 @@
 /** Reports the control plane's machines, and how many of them may fail. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { faults, notes, warnings, type Finding } from '../../health/finding.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
+import { savedCluster } from '../../machine/saved-machine.ts';
 import { monitoringPortOf } from '../../spec/ports.ts';
 import { remoteMembers } from '../../spec/store-members.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
-import { savedCluster } from '../../state/saved-options.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
 import { hasSurplus, storeTolerance } from './plan.ts';
 
 const survives = (failures: number, machines: number): string =>
   `the control plane survives the failure of ${failures} of ${machines} machine${machines === 1 ? '' : 's'}`;
-
-const UNREADY_MACHINE = 'the API server of machine';
-
-/** Whether a line of `describeSurvival` reports a fault. */
-export const isUnreadyMachine = (line: string): boolean => line.startsWith(UNREADY_MACHINE);
 
 /**
  * One line for each machine whose API server does not respond, then the number of machine failures that the cluster survives.
@@ -26,8 +22,8 @@ export async function describeSurvival(
   { options }: ControlPlane,
   probe: HealthProbe,
   { state, silent = [] }: { readonly state: StoreState | undefined; readonly silent?: readonly string[] | undefined },
-): Promise<readonly string[]> {
-  if (options.machines === undefined) return [survives(0, 1)];
+): Promise<readonly Finding[]> {
+  if (options.machines === undefined) return notes(survives(0, 1));
   const machines = [options.machines.self, ...options.machines.others];
   const answers = await Promise.all(
     machines.map(async ({ server }) => await probe.isHealthy({ role: 'apiserver', healthUrl: `${server}/readyz` })),
@@ -42,12 +38,13 @@ export async function describeSurvival(
         : survives(Math.min(spare, storeTolerance(machines, state)), machines.length);
   const blocked = machines.filter((each) => !down.includes(each) && silent.includes(each.address));
   return [
-    ...down.map(({ name, address }) => `${UNREADY_MACHINE} ${name} (${address}) is not ready`),
-    ...blocked.map(
-      (each) =>
-        `warning: port ${monitoringPortOf(each.server)} of machine ${each.name} does not respond, so its settings are not compared`,
+    ...down.flatMap(({ name, address }) => faults(`the API server of machine ${name} (${address}) is not ready`)),
+    ...blocked.flatMap(({ name, server }) =>
+      warnings(
+        `warning: port ${monitoringPortOf(server)} of machine ${name} does not respond, so its settings are not compared`,
+      ),
     ),
-    summary,
+    ...notes(summary),
   ];
 }
 
@@ -58,7 +55,7 @@ const POLL_MS = 500;
  * Waits until the first machine has given up the member that a joined machine replaces, since until then its failure could cost
  * the quorum. @returns a description of the control plane's fault tolerance
  */
-export async function awaitMembership(dataDir: string, signal: AbortSignal): Promise<readonly string[]> {
+export async function awaitMembership(dataDir: string, signal: AbortSignal): Promise<readonly Finding[]> {
   for (const deadline = performance.now() + TIMEOUT_MS; ; await delay(POLL_MS)) {
     const controlPlane = await savedCluster(dataDir);
     await using probe = await HealthProbe.open(controlPlane);

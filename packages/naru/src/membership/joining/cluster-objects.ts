@@ -14,7 +14,7 @@ import {
   type Resource,
   type Secret,
 } from '@naru/api';
-import type { ClusterNetwork } from '../../spec/host-node.ts';
+import type { ClusterNetwork } from '../../spec/container-network.ts';
 import type { RegistryOptions } from '../../spec/options.ts';
 
 export const INFO = { namespace: 'kube-public', name: 'cluster-info' } as const;

@@ -17,7 +17,7 @@ import { messageOf } from '@naru/component/message-of';
 import { removeTree } from '@naru/node';
 import { readPem } from '../../pki/pem-files.ts';
 import { files } from '../../spec/data-dir-layout.ts';
-import { identityFiles } from '../../spec/joined-node.ts';
+import { identityFiles } from '../../spec/join-options.ts';
 import { CREDENTIALS, decodeSettings, INFO, NETWORK, PROXY_TOKEN, type ClusterSettings } from './cluster-objects.ts';
 
 interface JoinRequest {

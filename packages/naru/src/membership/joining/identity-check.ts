@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { readKubeconfig } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import { parses, readPem } from '../../pki/pem-files.ts';
-import { identityFiles, type JoinOptions } from '../../spec/joined-node.ts';
+import { identityFiles, type JoinOptions } from '../../spec/join-options.ts';
 
 /**
  * Checks the CA and the kube-proxy kubeconfig, which only a join can write. The kubelet repairs its own credentials.

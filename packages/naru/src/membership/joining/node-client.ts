@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { apiAccessFromFlags, RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
 import { files } from '../../spec/data-dir-layout.ts';
-import { identityFiles } from '../../spec/joined-node.ts';
+import { identityFiles } from '../../spec/join-options.ts';
 import { REQUEST_TIMEOUT_MS } from './server-outage.ts';
 
 /** The API client of a joined node's supervisor. It has the kubelet's credentials, and fails over as the kubelet does. */

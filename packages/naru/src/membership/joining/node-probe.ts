@@ -1,16 +1,16 @@
 import { nodes, type Node } from '@naru/api';
 import { hasHeartbeat, hasStarted, healthCheckFailure, passesHealthCheck } from '../../health/health-probe.ts';
 import type { HeartbeatCheck, Probe } from '../../health/readiness.ts';
-import type { JoinedNode } from '../../spec/joined-node.ts';
+import type { Worker } from '../../machine/machine.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
 import type { NodeClient } from './node-client.ts';
 
 /** Checks the health of a joined node. It reads the Node's Ready condition with the kubelet's credentials. */
 export class NodeProbe implements Probe {
-  readonly #node: JoinedNode;
+  readonly #node: Worker;
   readonly #client: NodeClient;
 
-  constructor(node: JoinedNode, client: NodeClient) {
+  constructor(node: Worker, client: NodeClient) {
     this.#client = client;
     this.#node = node;
   }

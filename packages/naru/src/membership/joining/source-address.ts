@@ -1,12 +1,10 @@
 /** Finds how this host and the other machines reach each other. */
 import { createSocket } from 'node:dgram';
-import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { isIPv4 } from 'node:net';
-import { UsageError } from '@naru/component';
 import { nextHop } from '@naru/node';
+import { addressOf } from '../../host/host-addresses.ts';
 import { primaryOf } from '../../spec/container-network.ts';
-import type { JoinOptions } from '../../spec/joined-node.ts';
+import type { JoinOptions } from '../../spec/join-options.ts';
 
 /** The local source address of the route to `address`. */
 export async function sourceAddressFor(address: string): Promise<string> {
@@ -19,15 +17,6 @@ export async function sourceAddressFor(address: string): Promise<string> {
   } finally {
     socket.close();
   }
-}
-
-/** Resolves the API server's URL to an IPv4 address. @throws UsageError */
-export async function addressOf(server: string): Promise<string> {
-  const { hostname: host } = new URL(server);
-  if (isIPv4(host)) return host;
-  const found = await lookup(host, 4).catch(() => undefined);
-  if (found === undefined) throw new UsageError(`${server}: failed to resolve ${host} to an IPv4 address`);
-  return found.address;
 }
 
 /** A warning if a router separates this host from a cluster whose pods need direct routes. */

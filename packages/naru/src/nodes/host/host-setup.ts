@@ -4,12 +4,14 @@
  */
 import { existsSync } from 'node:fs';
 import { familyOf, formatCidr, hostCidrOf, splitDualStack } from '@naru/api';
+import { messageOf } from '@naru/component';
 import { removeRoutes, runProgram } from '@naru/node';
 import type { HostContext } from '../../base/terminal.ts';
 import { ContainerRuntimes, requireContainers } from '../../host/containerd/container-runtimes.ts';
 import { containerdImages } from '../../host/containerd/containerd-images.ts';
 import { removeSourceAddressFilter } from '../../host/containerd/source-address-filter.ts';
 import { killStrayContainers } from '../../host/containerd/stray-containers.ts';
+import { addressOf } from '../../host/host-addresses.ts';
 import { setUpHost, type HostParts } from '../../host/host-keeper.ts';
 import { claimedRanges, claimMachine, refuseOtherOwner } from '../../host/machine-claim.ts';
 import {
@@ -26,12 +28,14 @@ import { controlPlanePorts, inputRules } from '../../host/network/own-ports.ts';
 import { componentCommand } from '../../host/processes/component-command.ts';
 import { missingAsRoot, missingForHostRuntime } from '../../host/requirements.ts';
 import { listRanges } from '../../spec/address-ranges.ts';
-import { nodeIpsOf, type ClusterNetwork, type HostNode } from '../../spec/host-node.ts';
+import type { ClusterNetwork } from '../../spec/container-network.ts';
 import { containerdSocket } from '../../spec/host-runtime.ts';
 import type { AddressRanges } from '../../spec/options.ts';
 import { KUBELET_PORT } from '../../spec/ports.ts';
+import { adoptVolumes } from '../../state/volume-directories.ts';
 import { keepHost, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from '../node-host.ts';
-import { imageStoreOf, prepareHostRuntime } from './node-resources.ts';
+import { nodeIpsOf, type HostNode } from './host-node.ts';
+import { imageStoreOf, prepareHostRuntime, removeFromHostRuntime } from './node-resources.ts';
 import { restorePodRules } from './pod-rules.ts';
 
 /**
@@ -58,8 +62,7 @@ function rulesOf(
 }
 
 function hostParts(node: HostNode): HostParts {
-  const { runFolder, localInterface, gateway, bridge } = node;
-  const { network } = node.options;
+  const { runFolder, localInterface, gateway, bridge, network } = node;
   return {
     async sysctls() {
       const written: boolean[] = [];
@@ -82,16 +85,27 @@ function hostParts(node: HostNode): HostParts {
       })),
     async routes() {
       const toNodes = withAddressOfFamily(splitDualStack(network.nodeCidr), splitDualStack(gateway));
-      const own = splitDualStack(nodeIpsOf(node.options));
+      const own = splitDualStack(nodeIpsOf(node));
       return await addRoutes([...toNodes.map(([cidr, via]) => ({ cidr, via })), ...serviceRoutes(network, own)]);
     },
     'firewall rules': async () => await addRules(rulesOf(node, network), bridge),
   };
 }
 
-async function diagnose({ bridge, portBase, options }: HostNode, env: NodeJS.ProcessEnv): Promise<readonly string[]> {
-  const missing = options.hostRuntime === undefined ? missingAsRoot(env) : missingForHostRuntime(env);
-  if (options.network.cni === 'none') return missing;
+/** A worker's gateway to the first machine's nodes; undefined if it is known only by a name that no longer resolves. */
+async function gatewayOf({ gateway, network, server }: HostNode, { print }: HostContext): Promise<string | undefined> {
+  try {
+    return server === undefined ? gateway : (network.nodeGateway ?? (await addressOf(server)));
+  } catch (error) {
+    print(`${messageOf(error)}; the nodes on that machine are unreachable until this node restarts`);
+    return undefined;
+  }
+}
+
+async function diagnose(node: HostNode, env: NodeJS.ProcessEnv): Promise<readonly string[]> {
+  const { bridge, portBase, hostRuntime, network } = node;
+  const missing = hostRuntime === undefined ? missingAsRoot(env) : missingForHostRuntime(env);
+  if (network.cni === 'none') return missing;
   const isDown = (await readInterface(bridge))?.isUp === false;
   return [
     ...missing,
@@ -100,12 +114,13 @@ async function diagnose({ bridge, portBase, options }: HostNode, env: NodeJS.Pro
   ];
 }
 
-export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeHost {
-  const { name, runFolder } = node;
-  const { dataDir, hostRuntime, registries } = node.options;
-  const { cni } = node.options.network;
-  const wish = node.portBase === undefined ? '`naru join`' : '--host-node';
-  const claimant = { runDir: runFolder, dataDir, ranges: node.options.network };
+export function hostNodeHost(node: HostNode, context: HostContext): NodeHost {
+  const { env, print } = context;
+  const { name, runFolder, dataDir, hostRuntime, registries, network } = node;
+  const { cni } = network;
+  const isWorker = node.portBase === undefined;
+  const wish = isWorker ? '`naru join`' : '--host-node';
+  const claimant = { runDir: runFolder, dataDir, ranges: network };
   const remover = async (): Promise<() => Promise<void>> => {
     const kubeProxy = (await componentCommand(print))('kube-proxy');
     return async () => await removeAll(node, kubeProxy);
@@ -119,7 +134,7 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
       const plugins = hostRuntime === undefined ? requireContainers(env, wish) : undefined;
       const remove = await remover();
       await claimMachine(claimant, remove);
-      const parts = hostParts(node);
+      const parts = hostParts({ ...node, gateway: await gatewayOf(node, context) });
       await setUpHost(parts);
       if (hostRuntime !== undefined) await prepareHostRuntime(hostRuntime, node, print);
       const runtimes = plugins && (await ContainerRuntimes.prepare([node], { plugins, cni, registries, print }));
@@ -135,6 +150,8 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
       );
     },
     release: async () => await releaseResources(claimant, await remover()),
+    adoptVolumes: async () => await adoptVolumes(dataDir, isWorker ? 'node' : 'node-1'),
+    removePods: async (processes) => await removeFromHostRuntime(node, processes, context),
     async imageStores() {
       if (hostRuntime !== undefined) return [imageStoreOf(name, hostRuntime)];
       refuseOtherOwner(claimant);
@@ -144,9 +161,9 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
 }
 
 async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<void> {
-  const { bridge, runFolder, cgroup, options } = node;
+  const { bridge, runFolder, cgroup, dataDir } = node;
   const ignore = (): void => undefined;
-  const network = { ...options.network, ...claimedRanges(runFolder) };
+  const network = { ...node.network, ...claimedRanges(runFolder) };
   await killStrayContainers(node);
   const podCidrs = splitDualStack(network.podCidr);
   for (const { cidr } of listRanges(network)) await removeRoutes(formatCidr(cidr));
@@ -159,7 +176,7 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
     await runProgram('ip', ['link', 'del', node.localInterface.name]).catch(ignore);
   for (const cidr of podCidrs) await removeHostPortChains(iptablesOf[familyOf(cidr)]);
   await restoreSysctls(runFolder);
-  await removeRunDir({ runDir: runFolder, dataDir: options.dataDir }, cgroup);
+  await removeRunDir({ runDir: runFolder, dataDir }, cgroup);
 }
 
 /** Removes the iptables chains that the CNI portmap plugin leaves behind after the last hostPort is gone. */

@@ -9,10 +9,9 @@ import { cniTemplate } from '../../host/containerd/containerd-config.ts';
 import { containerdImages, importImagesAt } from '../../host/containerd/containerd-images.ts';
 import { builtInImages } from '../../host/images/built-in-images.ts';
 import type { ImageStore } from '../../host/images/image-store.ts';
-import { claimMachine, refuseOtherOwner, type Claimant } from '../../host/machine-claim.ts';
+import { claimMachine, findOtherOwner } from '../../host/machine-claim.ts';
 import { componentCommand, componentEnvironment } from '../../host/processes/component-command.ts';
 import { NodeCleanup } from '../../host/processes/node-cleanup.ts';
-import type { MachineSpec } from '../../spec/cluster-spec.ts';
 import {
   builtInImagesOf,
   cniConfigOf,
@@ -21,6 +20,8 @@ import {
   ownerOf,
   type HostRuntime,
 } from '../../spec/host-runtime.ts';
+import type { ProcessSpec } from '../../spec/process-spec.ts';
+import type { HostNode } from './host-node.ts';
 import { readRuntimeReport } from './runtime-report.ts';
 
 /** Writes the CNI template, which the kubelet completes with the pod CIDR, and provides the built-in images. */
@@ -50,32 +51,21 @@ export function imageStoreOf(node: string, runtime: HostRuntime): ImageStore {
   );
 }
 
-function hasOtherOwner(claimant: Claimant): boolean {
-  try {
-    refuseOtherOwner(claimant);
-    return false;
-  } catch {
-    return true;
-  }
-}
-
 /**
  * Removes a stopped node's sandboxes, containers and CNI configuration. They outlast `naru down`, since the containers carry the
  * restart counts and exit codes, and a runtime cannot remove a sandbox without its CNI configuration. Images are kept.
  * @returns a message for each part that remains
  */
 export async function removeFromHostRuntime(
-  { nodes, processes }: MachineSpec,
+  { hostRuntime: runtime, runFolder: runDir, dataDir }: HostNode,
+  processes: readonly ProcessSpec[],
   context: HostContext,
 ): Promise<readonly string[]> {
-  const hostNode = nodes.kind === 'host' ? nodes.node : undefined;
-  const runtime = hostNode?.options.hostRuntime;
   const kubelet = processes.find(({ role }) => role === 'kubelet');
-  if (hostNode === undefined || runtime === undefined || kubelet === undefined) return [];
-  const runDir = hostNode.runFolder;
-  const claimant = { runDir, dataDir: hostNode.options.dataDir };
+  if (runtime === undefined || kubelet === undefined) return [];
+  const claimant = { runDir, dataDir };
   // A running node with the same name, such as the original of a copied data directory, owns the pods.
-  if (hasOtherOwner(claimant)) return [];
+  if (findOtherOwner(claimant) !== undefined) return [];
   const removePods = async (): Promise<readonly string[]> => {
     await readRuntimeReport({ socket: runtime.socket, runDir }, context);
     const command = await componentCommand(context.print);

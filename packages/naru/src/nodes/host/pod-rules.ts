@@ -10,7 +10,7 @@ import { readOrEmpty, runProgram } from '@naru/node';
 import { pluginDirOf } from '../../host/containerd/cni-plugins.ts';
 import { chainOf, listSourceAddressFilters } from '../../host/containerd/source-address-filter.ts';
 import { iptablesOf } from '../../host/network/firewall.ts';
-import type { HostNode } from '../../spec/host-node.ts';
+import type { HostNode } from './host-node.ts';
 
 const CACHE_DIR = '/var/lib/cni/results';
 /** A pod that stops loses its rules shortly before its cache entry, so a rule counts as lost only if it stays away for this long. */

@@ -3,32 +3,39 @@ import { ContainerRuntimes, requireContainers } from '../../host/containerd/cont
 import { containerdImages } from '../../host/containerd/containerd-images.ts';
 import { killStrayContainers } from '../../host/containerd/stray-containers.ts';
 import { setUpHost } from '../../host/host-keeper.ts';
+import { copyLoadedImages } from '../../host/images/copy-loaded-images.ts';
 import type { ImageStore } from '../../host/images/image-store.ts';
 import { claimedRanges, claimMachine, refuseOtherOwner } from '../../host/machine-claim.ts';
 import { relayDns } from '../../host/network/dns-relay.ts';
 import { setSysctl } from '../../host/network/kernel-settings.ts';
 import { loopbackPorts } from '../../host/registries/registry-hosts.ts';
 import { missingAsRoot, missingRequirements, refuseMissing } from '../../host/requirements.ts';
-import { clusterRoot } from '../../places/rootless/namespace-processes.ts';
+import type { Place } from '../../places/place.ts';
 import { isDisabled } from '../../spec/addons.ts';
 import { rangesOf } from '../../spec/address-ranges.ts';
-import type { ContainerNodes } from '../../spec/cluster-spec.ts';
 import { containerNetwork, type ContainerNetwork } from '../../spec/container-network.ts';
 import { containerdSocket } from '../../spec/host-runtime.ts';
 import { withDirectories } from '../../spec/node-directories.ts';
+import type { ClusterOptions } from '../../spec/options.ts';
 import { portOffsets } from '../../spec/ports.ts';
-import { lastGoodOptions } from '../../state/saved-options.ts';
+import { isJoinable } from '../../state/data-dir.ts';
 import { keepHost, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from '../node-host.ts';
+import { openToJoinedHosts } from './joined-hosts.ts';
 import { relayLoopback } from './loopback-relay.ts';
 import { createNamespaces, diagnoseNetwork, hostParts, removeNetwork, type ExternalAccess } from './machine-network.ts';
 
 /** @param root the cluster's root directory, if it has a mount namespace of its own */
-export const imageStoresOf = ({ nodes }: ContainerNetwork, root = ''): readonly ImageStore[] =>
+const imageStoresOf = ({ nodes }: ContainerNetwork, root = ''): readonly ImageStore[] =>
   nodes.map(({ name, runFolder }) => containerdImages(name, containerdSocket(root + runFolder)));
 
 /** The host resources of container nodes. */
-export function containerNodesHost({ network, options }: ContainerNodes, { env, print }: HostContext): NodeHost {
-  const { dataDir, portBase, listen, rootless, cni, registries = {} } = options;
+export function containerNodesHost(
+  network: ContainerNetwork,
+  options: ClusterOptions,
+  place: Place,
+  { env, print }: HostContext,
+): NodeHost {
+  const { dataDir, portBase, listen, cni, registries = {} } = options;
   const claimant = { runDir: network.runFolder, dataDir, ranges: rangesOf(options) };
   const removeAll = async (): Promise<void> => {
     await killStrayContainers(network);
@@ -38,25 +45,25 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
   return {
     check() {
       refuseMissing('--runtime containerd', missingRequirements(env));
-      if (rootless === undefined) refuseOtherOwner(claimant);
+      if (place.namespaces === undefined) refuseOtherOwner(claimant);
     },
     async prepare() {
       const plugins = requireContainers(env, '--runtime containerd');
       await claimMachine(claimant, removeAll);
       await using resources = releasedAtExit(claimant, removeAll);
       // Docker disables IPv6 in a container whose network has none.
-      if (options.launcher !== undefined && options.ipFamily !== undefined)
+      if (place.mayEnableIpv6 === true && options.ipFamily !== undefined)
         await setSysctl('net.ipv6.conf.all.disable_ipv6', network.runFolder, '0');
       const dnsPort = portBase + portOffsets.clusterDns;
-      let isJoinable = options.joinable === true;
+      let isOpen = options.joinable === true;
       const access: ExternalAccess = {
         portBase,
-        sharesFirewall: rootless === undefined && options.launcher === undefined,
+        sharesFirewall: place.isOnHostNetwork,
         hasEgress: options.egress === true,
         needsDefaultRoute: cni === 'none',
         async machines() {
-          isJoinable ||= listen !== undefined && (await lastGoodOptions(dataDir))?.joinable === true;
-          return isJoinable ? listen : undefined;
+          isOpen ||= listen !== undefined && (await isJoinable(dataDir));
+          return isOpen ? listen : undefined;
         },
         poolHost: options.loadBalancerPool === undefined ? undefined : listen,
       };
@@ -68,14 +75,16 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
       const nodes = network.nodes.map((node, i) => withDirectories(node, i + 1, options));
       const namespaces = nodes.map(({ namespace }) => namespace);
       resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));
-      const disableCgroup = rootless?.cgroups === 'none';
+      const disableCgroup = place.lacksCgroups === true;
       resources.use(await ContainerRuntimes.prepare(nodes, { plugins, cni, registries, disableCgroup, print }));
       const diagnose = async () => [...missingAsRoot(env), ...(await diagnoseNetwork(network, access))];
-      return keepHost(resources, { parts, diagnose }, print);
+      const copies = resources.use(copyLoadedImages(imageStoresOf(network), print));
+      return { ...keepHost(resources, { parts, diagnose }, print), settled: async () => await copies.settled() };
     },
     release: async () => await releaseResources(claimant, removeAll),
+    openToJoinedHosts: async () => await openToJoinedHosts(network, listen ?? ''),
     async imageStores() {
-      const root = rootless === undefined ? '' : await clusterRoot(dataDir);
+      const root = (await place.namespaces?.root(dataDir)) ?? '';
       if (root === '') refuseOtherOwner(claimant);
       return imageStoresOf(network, root);
     },

@@ -14,13 +14,13 @@ import {
   type ComponentCommand,
 } from '../../host/processes/component-command.ts';
 import { NodeCleanup } from '../../host/processes/node-cleanup.ts';
-import { KV_METRICS_PORT } from '../../spec/compose-cluster.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { budgetArgs, memoryBudgetBytes } from '../../spec/memory-budget.ts';
 import { overrideFlags, type ProcessSpec } from '../../spec/process-spec.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
 import { prepareMember } from '../../store/member-launch.ts';
 import { refuseInterruptedRestore } from '../../store/restore-members.ts';
 import { StoreRecord } from '../../store/store-record.ts';
+import { KV_METRICS_PORT } from './compose-cluster.ts';
 import { declareHealthCheck, HEALTH_FILE, waitForFiles } from './service-files.ts';
 
 /** These roles connect to pods, so their containers also run a kube-proxy, as a control-plane node does. */

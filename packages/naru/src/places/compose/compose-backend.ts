@@ -3,22 +3,17 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ipFamilyModes, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
 import { readOrEmpty } from '@naru/node';
-import { formatTable, type CommandContext } from '../../base/terminal.ts';
+import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
-import { describeMemoryUse, readMemoryUse } from '../../health/memory-use.ts';
-import { describeConditions } from '../../health/node-state.ts';
-import { openNodeHost } from '../../nodes/open-node-host.ts';
-import { earliestExpiry } from '../../pki/certificate-expiry.ts';
-import { describeCompose, nodeNames, type ComposeNodes } from '../../spec/compose-cluster.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { files } from '../../spec/data-dir-layout.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
-import { describeFullDisk } from '../../state/disk-space.ts';
 import type { StoreStatus } from '../../store/store-status.ts';
 import { unsupported, type Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
 import { imageMethods } from '../operations/image-methods.ts';
-import { describeIngress } from '../operations/ingress-state.ts';
-import { storeAdvice, storeColumn } from '../operations/store-state.ts';
+import { printStatus, type Row } from '../operations/status.ts';
+import { storeColumn } from '../operations/store-state.ts';
+import { describeCompose, nodeNames, type ComposeNodes } from './compose-cluster.ts';
 import { listImageSockets, SOCKET_DIR, socketImages } from './image-socket.ts';
 import { DASHBOARD_FILE } from './service-files.ts';
 
@@ -35,11 +30,8 @@ export function readComposeIpFamily(dir: string): IpFamilyMode | undefined {
 }
 
 /** Rows for a Compose cluster. Only the container engine has PIDs and restart counts, so the state comes from health checks. */
-async function composeRows(
-  controlPlane: ControlPlane,
-  members: readonly StoreStatus[],
-  probe: HealthProbe,
-): Promise<readonly (readonly string[])[]> {
+async function composeRows(controlPlane: ControlPlane, members: readonly StoreStatus[]): Promise<readonly Row[]> {
+  await using probe = await HealthProbe.open(controlPlane);
   const [nodes, healthy] = await Promise.all([
     probe.nodeStates(),
     Promise.all(controlPlane.processes.map(async (each) => await probe.isHealthy(each))),
@@ -48,18 +40,17 @@ async function composeRows(
   const states = new Map(nodeNames.map((name) => [name, 'unknown']));
   for (const { name, state } of nodes) states.set(name, state);
   return [
-    ['NAME', 'ROLE', 'STATE', 'STORE'],
     ...controlPlane.processes.map(({ name, role }, i) => {
-      const store = storeColumn(members, name);
       // A member without quorum fails its health check but still answers status requests, so it counts as running.
-      return [name, role, healthy[i] === true || store !== '' ? 'running' : 'unavailable', store];
+      const isRunning = healthy[i] === true || storeColumn(members, name) !== '';
+      return { name, role, state: isRunning ? 'running' : 'unavailable' };
     }),
-    ...Array.from(states, ([name, state]) => [name, 'node', state]),
+    ...Array.from(states, ([name, state]) => ({ name, role: 'node', state })),
   ];
 }
 
 export function composeBackend(nodes: ComposeNodes, context: CommandContext): Backend {
-  const { dataDir, print, remark, env } = context;
+  const { dataDir, env } = context;
   // A placeholder address is enough: it only affects component flags, and commands do not start the components.
   const controlPlane = describeCompose({
     dataDir,
@@ -77,7 +68,7 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
   };
   const imageStores = async () => {
     // Process nodes refuse, and explain why.
-    if (nodes === 'processes') await openNodeHost(controlPlane.nodes, context).imageStores();
+    if (nodes === 'processes') await controlPlane.nodes.openHost(context).imageStores();
     // The default nodes are always included, so that a stopped node, which has no socket, is reported.
     const names = new Set([...nodeNames, ...(await listImageSockets(SOCKET_DIR))]);
     return Array.from(names, (name) => socketImages(SOCKET_DIR, name));
@@ -86,23 +77,11 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
     ...commonMethods(access, context),
     ...imageMethods(imageStores, context),
     async status({ fails }) {
-      await using probe = await HealthProbe.open(controlPlane);
-      const [survey, memoryUse] = await Promise.all([probe.store.survey(), readMemoryUse(controlPlane, probe)]);
-      const rows = await composeRows(controlPlane, survey.statuses, probe);
-      for (const line of formatTable(rows)) print(line);
-      const faults = [
-        (await describeFullDisk(dataDir)) ?? [],
-        storeAdvice(controlPlane, { ...survey, members: undefined }, context),
-        // The table shows an API server that does not answer.
-        describeConditions(await probe.listNodes().catch(() => [])),
-      ].flat();
-      for (const text of faults) remark(text);
-      if (memoryUse !== undefined) remark(describeMemoryUse(memoryUse));
-      for (const text of await describeIngress(controlPlane, probe)) remark(text);
-      remark('scheduled backups are off under Compose; see docs/guides/backup.md for a cron entry');
-      remark(`earliest certificate expiry: ${await earliestExpiry(controlPlane.pki, dataDir)}`);
-      const isSound =
-        rows.slice(1).every((row) => row[2] === 'running') && faults.length === 0 && memoryUse?.state !== 'full';
+      const isSound = await printStatus(
+        controlPlane,
+        { rows: (members) => composeRows(controlPlane, members) },
+        context,
+      );
       return fails && !isSound ? 1 : 0;
     },
     up: instead('run `docker compose up`'),

@@ -3,12 +3,12 @@ import { Resolver } from 'node:dns/promises';
 import { cachedLookup } from '@naru/component';
 import type { ProcessAction, ProcessState, ProcessView } from '@naru/dashboard';
 import { acceptsConnections, type HealthProbe } from '../../health/health-probe.ts';
-import { nodeNames } from '../../spec/compose-cluster.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { KUBELET_PORT } from '../../spec/ports.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
 import type { HostOptions } from '../../supervisor/services/dashboard/host-dashboard.ts';
 import { actionsIn } from '../../supervisor/services/dashboard/supervised-processes.ts';
+import { nodeNames } from './compose-cluster.ts';
 
 /** Each service is checked at most this often. */
 const CHECK_INTERVAL_MS = 1_000;
@@ -22,10 +22,10 @@ function commandOf(action: ProcessAction, { name, state }: Pick<ProcessView, 'na
   return `docker compose ${verbs[action]} ${name}`;
 }
 
-function servicesOf({ processes, options, apiserverPort }: ControlPlane, probe: HealthProbe): readonly Service[] {
+function servicesOf({ processes, nodes, apiserverPort }: ControlPlane, probe: HealthProbe): readonly Service[] {
   const lookup = cachedLookup();
   const resolver = new Resolver({ timeout: DNS_TIMEOUT_MS, tries: 1 });
-  const hasOwnNetworks = options.runtime !== 'process';
+  const hasOwnNetworks = nodes.pods === 'containers';
   const accepts = async (host: string, port: number): Promise<boolean> =>
     await acceptsConnections({ host, port, lookup });
   const stateOf = async (spec: Pick<ProcessSpec, 'role' | 'healthUrl'>): Promise<ProcessState> => {

@@ -1,34 +1,35 @@
 /** The Compose service `naru`, which forwards the published ports and reports the cluster's state. */
+import { once } from 'node:events';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { cachedLookup, createLogger } from '@naru/component';
+import { cachedLookup, createLogger, HealthServer, silentLogger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { TcpBalancer } from '../../base/tcp-balancer.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
-import { memoryWarning } from '../../health/memory-use.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { isDisabled } from '../../spec/addons.ts';
-import { nodeNames, publishedNodePorts } from '../../spec/compose-cluster.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
-import type { StoreObserver } from '../../store/observer/store-observer.ts';
+import { StoreObserver } from '../../store/observer/store-observer.ts';
+import { printStore } from '../../store/observer/store-view.ts';
 import { composeCommands, describeDegraded } from '../../store/store-advice.ts';
 import { StoreKeeper } from '../../store/store-keeper.ts';
 import { StoreRecord } from '../../store/store-record.ts';
-import { followCluster } from '../../supervisor/follow-cluster.ts';
 import { removeDisabledAddons } from '../../supervisor/services/addons/remove-addons.ts';
+import { startWarnings } from '../../supervisor/services/control-plane-services.ts';
 import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../../supervisor/services/dashboard/host-dashboard.ts';
 import { monitoredControlPlane } from '../../supervisor/services/monitoring/monitored-machine.ts';
 import { MonitoringServer } from '../../supervisor/services/monitoring/monitoring-server.ts';
-import { refusedWorkloadsWarning } from '../../supervisor/services/nodes/refused-workloads.ts';
 import { networkPluginNotice } from '../../supervisor/start-banner.ts';
 import { proxyBeside } from './component-service.ts';
+import { nodeNames, publishedNodePorts } from './compose-cluster.ts';
 import { composeProcesses } from './compose-processes.ts';
+import { waitUntilReady } from './compose-start.ts';
 import { DASHBOARD_FILE, declareHealthCheck, waitForFiles } from './service-files.ts';
 
-const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
+const HEALTH_PORT = 10_240;
 
 /**
  * The published ports and their backend services. Empty with process nodes, whose services share this container's network
@@ -36,9 +37,10 @@ const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
  */
 export function forwardedPorts({
   options,
+  nodes,
   apiserverPort,
 }: ControlPlane): readonly { readonly port: number; readonly hosts: readonly string[]; readonly family?: 6 }[] {
-  if (options.runtime === 'process') return [];
+  if (nodes.pods === 'processes') return [];
   const { first, last } = publishedNodePorts;
   const proxies = { hosts: ['kube-proxy', ...nodeNames], ...(options.ipFamily === 'ipv6' && { family: 6 as const }) };
   return [
@@ -56,7 +58,7 @@ function allProcesses(controlPlane: ControlPlane): readonly ProcessSpec[] {
     if (proxy === undefined) return [spec];
     const url = new URL('/readyz', proxy.healthUrl);
     url.hostname = spec.name;
-    return [spec, { ...proxy, name: spec.name, healthUrl: url.href }];
+    return [spec, { ...proxy, name: `kube-proxy of ${spec.name}`, healthUrl: url.href }];
   });
 }
 
@@ -101,7 +103,8 @@ async function serveDashboard(
 }
 
 export async function runFront(controlPlane: ControlPlane, context: CommandContext): Promise<number> {
-  await declareHealthCheck(`http://${HEALTH_ADDRESS}/readyz`);
+  const { print, signal } = context;
+  await declareHealthCheck(`http://${LOOPBACK}:${HEALTH_PORT}/readyz`);
   // A restarted container still has the URL of its last run.
   await rm(DASHBOARD_FILE, { force: true });
   await using balancers = new AsyncDisposableStack();
@@ -122,26 +125,32 @@ export async function runFront(controlPlane: ControlPlane, context: CommandConte
     record: new StoreRecord(controlPlane),
     admin: probe.store,
     commands: composeCommands,
-    print: context.print,
+    print,
     // A removed member exits by itself, and the container engine restarts it.
     restart: async () => await Promise.resolve(),
   });
   keeper.start();
-  const onDegraded = (down: readonly string[]): void =>
-    context.print(describeDegraded(down, members.length, composeCommands));
-  await using removal = new AsyncDisposableStack();
-  return await followCluster(controlPlane, context, {
-    waitFor: { processes: allProcesses(controlPlane), nodes: nodeNames.length, onDegraded },
-    healthAddress: HEALTH_ADDRESS,
-    whenReady: [banner(controlPlane, context.env), ...networkPluginNotice(controlPlane)].join('\n\n'),
-    async onObserver(observer) {
-      removal.use(await removeDisabledAddons(controlPlane, context.print));
-      for (const warning of [
-        await memoryWarning(controlPlane, probe),
-        await refusedWorkloadsWarning(controlPlane, context),
-      ])
-        if (warning !== undefined) context.print(warning);
-      return await serveDashboard(controlPlane, { observer, probe }, context);
-    },
-  });
+  let isReady = false;
+  const cluster = (): void => {
+    if (!isReady) throw new Error('not ready');
+  };
+  const checks = { liveChecks: {}, readyChecks: { cluster }, logger: silentLogger() };
+  await using health = new HealthServer({ host: LOOPBACK, port: HEALTH_PORT, ...checks });
+  await health.start();
+  const states = await waitUntilReady(
+    { processes: allProcesses(controlPlane), nodeCount: nodeNames.length },
+    probe,
+    context,
+  );
+  if (states === undefined) return 0;
+  const down = states.filter(({ state }) => state !== 'running').map(({ name }) => name);
+  if (down.length > 0) print(describeDegraded(down, members.length, composeCommands));
+  await using observer = await StoreObserver.start(controlPlane, printStore(print));
+  await using _removal = await removeDisabledAddons(controlPlane, print);
+  for (const warning of await startWarnings(controlPlane, probe, context)) print(warning);
+  await using _dashboard = await serveDashboard(controlPlane, { observer, probe }, context);
+  isReady = true;
+  print([banner(controlPlane, context.env), ...networkPluginNotice(controlPlane)].join('\n\n'));
+  if (!signal.aborted) await once(signal, 'abort');
+  return 0;
 }

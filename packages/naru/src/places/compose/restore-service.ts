@@ -9,7 +9,7 @@ import { takePlainBackup } from '../../backups/plain-backup.ts';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { acceptsConnections } from '../../health/health-probe.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
 import { withTemporaryFile } from '../../store/take-backup.ts';
 import type { BackupRequest, RestoreRequest } from '../backend.ts';

@@ -7,16 +7,14 @@ import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { volumeDirectories } from '../../host/processes/node-cleanup.ts';
 import { processStartTime } from '../../host/processes/process-table.ts';
 import { findUnit } from '../../host/systemd/installed-unit.ts';
-import { openNodeHost } from '../../nodes/open-node-host.ts';
+import { lastGoodMachine } from '../../machine/saved-machine.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
-import { lastGoodMachine, lastGoodOptions } from '../../state/saved-options.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
 import { lockDataDir } from '../../supervisor/data-dir-lock.ts';
 import { endDeletedCluster } from '../../supervisor/deleted-data-dir.ts';
 import { stopLeftovers } from '../../supervisor/supervise.ts';
-import { isOutsideNamespaces } from '../rootless/delegated-cgroup.ts';
 import { isInNamespaces } from '../rootless/namespace-processes.ts';
-import { stopNamespaces } from '../rootless/rootlesskit.ts';
+import { namespacesToEnter } from '../rootless/rootless-place.ts';
 
 /** How long to wait for the supervisor to exit after its child processes have exited. */
 const EXIT_TIMEOUT_MS = 120_000;
@@ -69,18 +67,19 @@ export async function stopMachine(
   await using second = first === undefined ? await tryLock() : undefined;
   // Another command has started the cluster again, or is cleaning up.
   if ((first ?? second) === undefined) return ofSupervisor;
-  if (isOutsideNamespaces(await lastGoodOptions(dataDir), context.env)) {
-    const ofNamespaces = await stopNamespaces(graceMs, context);
+  const machine = await lastGoodMachine(dataDir);
+  const namespaces = namespacesToEnter(machine?.place, context.env);
+  if (namespaces !== undefined) {
+    const ofNamespaces = await namespaces.stop(graceMs, context);
     return ofNamespaces === undefined ? ofSupervisor : [...(ofSupervisor ?? []), ...ofNamespaces];
   }
   if (ofSupervisor !== undefined && ofSupervisor.length > 0) return ofSupervisor;
-  const machine = await lastGoodMachine(dataDir);
   if (machine === undefined) return ofSupervisor ?? (wasDeleted ? [] : undefined);
   const ofPods = ofSupervisor ?? (await stopLeftovers(machine, graceMs, context));
   const mounted = volumeDirectories(machine.processes).filter((each) => mountsBelow(each).length > 0);
   try {
     // Release even after a clean shutdown: the supervisor cannot report a failure of this last step.
-    const hasReleased = await openNodeHost(machine.nodes, context).release();
+    const hasReleased = await machine.nodes.openHost(context).release();
     if (ofPods !== undefined) return ofPods;
     // If this data directory is a copy, a kubelet root directory outside it may still be in use by the original cluster.
     const own = mounted.filter((each) => hasReleased || each.startsWith(`${dataDir}/`));

@@ -3,10 +3,9 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
-import { openNodeHost } from '../../nodes/open-node-host.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { primaryOf } from '../../spec/container-network.ts';
 import { flagValue, registeredNodes } from '../../spec/process-spec.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
 import { readNodeRemovals, saveNodeRemovals, type NodeRemoval } from '../../state/node-removals.ts';
 import { stopLeftovers } from '../../supervisor/supervise.ts';
 
@@ -31,7 +30,7 @@ export async function stopDroppedNodes(
     throw new RefusedError(
       `failed to stop the pods of the previous run:\n  ${errors.join('\n  ')}\nFix the cause and run \`naru down\`.`,
     );
-  await openNodeHost(before.nodes, context).release();
+  await before.nodes.openHost(context).release();
 }
 
 /** Call it before the options are saved, since they are the only other record of the dropped nodes. */

@@ -8,36 +8,33 @@ import { formatFlags } from '../../base/command-line.ts';
 import { RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { requireContainers } from '../../host/containerd/container-runtimes.ts';
-import { ipv6Beside, missingIpv6 } from '../../host/host-addresses.ts';
+import { addressOf, ipv6Beside, missingIpv6 } from '../../host/host-addresses.ts';
 import { refuseOtherOwner } from '../../host/machine-claim.ts';
+import { describeWorker } from '../../machine/describe-machine.ts';
+import type { Machine, ControlPlane, Worker } from '../../machine/machine.ts';
+import { optionChanges } from '../../machine/option-changes.ts';
+import { lastGoodCluster, savedCluster, savedWorker } from '../../machine/saved-machine.ts';
 import { joinControlPlane } from '../../membership/control-plane/join-control-plane.ts';
 import { endMembership, isFormerMember } from '../../membership/control-plane/rejoin.ts';
 import { awaitMembership } from '../../membership/control-plane/survival.ts';
 import { discover, trustsCa } from '../../membership/joining/discovery.ts';
 import { checkIdentityFiles } from '../../membership/joining/identity-check.ts';
-import { NodeClient } from '../../membership/joining/node-client.ts';
-import { NodeProbe } from '../../membership/joining/node-probe.ts';
 import { awaitServer } from '../../membership/joining/server-outage.ts';
-import { knownServers, ServerTracker } from '../../membership/joining/server-tracker.ts';
-import { addressOf, describeRouter, sourceAddressFor } from '../../membership/joining/source-address.ts';
+import { knownServers } from '../../membership/joining/server-tracker.ts';
+import { describeRouter, sourceAddressFor } from '../../membership/joining/source-address.ts';
+import { nodeIpsOf, runDirOf } from '../../nodes/host/host-node.ts';
 import { checkHostRuntime, chooseHostRuntime, type HostRuntimeChoice } from '../../nodes/host/runtime-checks.ts';
-import { openNodeHost } from '../../nodes/open-node-host.ts';
+import type { NodeIdentity } from '../../nodes/nodes.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { isForControlPlane, mergeExtraConfig } from '../../spec/extra-config.ts';
-import { nodeIpsOf, runDirOf } from '../../spec/host-node.ts';
-import { describeJoinedNode, type JoinOptions } from '../../spec/joined-node.ts';
-import { optionChanges } from '../../spec/option-changes.ts';
-import { isForNodes, joinRows, withoutDefaults } from '../../spec/option-rows.ts';
-import type { ClusterOptions, RowOptions } from '../../spec/options.ts';
+import type { JoinOptions } from '../../spec/join-options.ts';
+import { isForNodes, joinRows, optionsOfNode, withoutDefaults } from '../../spec/option-rows.ts';
+import type { RowOptions } from '../../spec/options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
-import { lastGoodOptions, readJoinOptions, resolveOptions, saveJoinOptions } from '../../state/saved-options.ts';
 import { changeDiskVolumes } from '../../state/volume-directories.ts';
-import { superviseInBackground } from '../../supervisor/background.ts';
 import { lockDataDir, lockStopped } from '../../supervisor/data-dir-lock.ts';
-import { superviseNode, waitsOutOutage } from '../../supervisor/node-daemon.ts';
-import { hostRuntimeNotice } from '../../supervisor/start-banner.ts';
 import type { JoinRequest } from '../backend.ts';
-import { clearForStart, commitOptions, isTakingOver, reportRunning } from './start.ts';
+import { commitOptions, reportRunning, startMachine, type Start } from './start.ts';
 import { up } from './up.ts';
 
 const nodeNameOf = ({ nodeName }: JoinRequest, before?: { readonly nodeName: string | undefined }): string =>
@@ -91,12 +88,12 @@ const withChosen = (before: JoinOptions, { chosen, rowOptions }: JoinRequest): J
 /** @returns the host's runtime, if the node uses one @throws UsageError */
 function chooseRuntime(
   request: JoinRequest,
-  before: Pick<JoinOptions, 'hostRuntime'> | undefined,
+  before: Machine | undefined,
   context: CommandContext,
 ): HostRuntimeChoice | undefined {
-  const choice = chooseHostRuntime(request.hostRuntime, before?.hostRuntime);
+  const choice = chooseHostRuntime(request.hostRuntime, before?.nodes.hostRuntime);
   if (choice === undefined) requireContainers(context.env, '`naru join`');
-  else if (before !== undefined && before.hostRuntime === undefined)
+  else if (before !== undefined && before.nodes.hostRuntime === undefined)
     throw new UsageError(
       `--container-runtime-endpoint: the node in ${context.dataDir} has its own containerd, which is fixed when it first joins; choose another --data-dir`,
     );
@@ -109,13 +106,13 @@ function requireChosenIpv6(chosen: string | undefined, found: string | undefined
     throw new UsageError(`--node-ip: the interface of ${nodeIp} does not have the address ${chosen}`);
 }
 
-/** The options of this start. @throws UsageError or RefusedError */
+/** The worker of this start. @throws UsageError or RefusedError */
 async function resolveStart(
   request: JoinRequest,
   before: JoinOptions | undefined,
   choice: HostRuntimeChoice | undefined,
   context: CommandContext,
-): Promise<JoinOptions> {
+): Promise<Worker> {
   const again = request.server === undefined ? before : undefined;
   const runDir = runDirOf(again?.nodeName ?? nodeNameOf(request, before));
   const hostRuntime = choice && (await checkHostRuntime(choice, runDir, context, before?.network.cni));
@@ -125,20 +122,17 @@ async function resolveStart(
   const nodeIp = options.findsIp === true ? await detectNodeIp(options) : options.nodeIp;
   if (findOfFamily(splitDualStack(options.network.podCidr), 'IPv6') === undefined) {
     if (request.chosen.nodeIpv6 !== undefined) throw new UsageError('--node-ip: the cluster has no IPv6');
-    return { ...options, nodeIp };
+    return describeWorker({ ...options, nodeIp });
   }
   const nodeIpv6 = ipv6Beside(nodeIp, options.nodeIpv6);
   if (nodeIpv6 === undefined) throw missingIpv6(nodeIp);
   requireChosenIpv6(request.chosen.nodeIpv6, nodeIpv6, nodeIp);
-  return { ...options, nodeIp, nodeIpv6 };
+  return describeWorker({ ...options, nodeIp, nodeIpv6 });
 }
 
-async function joinAsNode(
-  request: JoinRequest,
-  before: JoinOptions | undefined,
-  context: CommandContext,
-): Promise<number> {
-  const { server, timeoutMs } = request;
+async function joinAsNode(request: JoinRequest, saved: Worker | undefined, context: CommandContext): Promise<number> {
+  const { server } = request;
+  const before = saved?.options;
   const { dataDir, print } = context;
   if (request.certificateKey !== undefined) throw new UsageError('--certificate-key requires --control-plane');
   for (const row of joinRows)
@@ -153,7 +147,7 @@ async function joinAsNode(
     throw new UsageError(
       `--ca-hash: the node in ${dataDir} belongs to the cluster at ${before.server}, which has another CA; to join this cluster instead, choose another --data-dir`,
     );
-  const choice = chooseRuntime(request, before, context);
+  const choice = chooseRuntime(request, saved, context);
   await using lock = await lockDataDir(dataDir);
   if (lock === undefined && isMoving)
     throw new RefusedError(
@@ -166,58 +160,51 @@ async function joinAsNode(
       before ? optionChanges(before, withChosen(before, request)) : [],
       context,
     );
-  const machine = describeJoinedNode(await resolveStart(request, before, choice, context));
-  const { options, nodes } = machine;
-  await commitOptions(machine, { before, save: saveJoinOptions }, context);
-  openNodeHost(nodes, context).check();
-  const address = options.findsIp === true ? undefined : options.nodeIp;
-  if (
-    !(await isTakingOver(request, context)) &&
-    !(await clearForStart(machine, { address: ['node-ip', address], portBase: undefined }, context))
-  )
-    return 1;
-  print(`joining ${options.server} as ${options.nodeName} (${nodeIpsOf(options)})`);
-  const router = server === undefined ? undefined : await describeRouter(options);
-  if (router !== undefined) context.remark(router);
-  for (const line of hostRuntimeNotice(nodes.node) ?? []) print(line);
-  if (!request.detach) return await superviseNode(machine, timeoutMs, context);
-  // The supervisor is another process, and takes the lock itself.
-  await lock[Symbol.asyncDispose]();
-  await using client = new NodeClient(dataDir);
-  await using tracker = new ServerTracker({ client });
-  const keepsWaiting = waitsOutOutage(tracker, new NodeProbe(machine, client), options, context);
-  if ((await superviseInBackground({ machine, timeoutMs, keepsWaiting }, context)) === undefined) return 1;
-  print(`${options.nodeName} has joined ${options.server}. To stop the node: ${commandLine('down', context)}`);
-  return 0;
+  const worker = await resolveStart(request, before, choice, context);
+  const { options, nodes } = worker;
+  // At once, because the directory now has the node's credentials.
+  await commitOptions(worker, saved, context);
+  nodes.openHost(context).check();
+  const start: Start = {
+    request,
+    lock,
+    address: ['node-ip', options.findsIp === true ? undefined : options.nodeIp],
+    async prepare() {
+      print(`joining ${options.server} as ${options.nodeName} (${nodeIpsOf(options)})`);
+      const router = server === undefined ? undefined : await describeRouter(options);
+      if (router !== undefined) context.remark(router);
+    },
+    lines: nodes.hostRuntime === undefined ? [] : nodes.notice(0),
+    onDetached: () =>
+      print(`${options.nodeName} has joined ${options.server}. To stop the node: ${commandLine('down', context)}`),
+  };
+  return await startMachine(worker, start, context);
 }
 
 /**
  * Writes the data directory of a control-plane machine.
- * @param before set if the machine joins again. It keeps its name, and the options of its node
+ * @param former set if the machine joins again. It keeps its name, and the options of its node
  */
 async function enterControlPlane(
   request: JoinRequest,
-  before: ClusterOptions | undefined,
+  former: ControlPlane | undefined,
   context: CommandContext,
 ): Promise<void> {
+  const [before, identity] = [former?.options, former?.nodes.identity];
   const { server = '', token, caHash, certificateKey } = request;
-  const { labels = before?.machine?.labels ?? [], extraConfig, nodeIp, nodeIpv6, registries } = request.chosen;
+  const { labels = identity?.labels ?? [], extraConfig, nodeIp, nodeIpv6, registries } = request.chosen;
   const { dataDir } = context;
   if (token === undefined || caHash === undefined || certificateKey === undefined)
     throw new UsageError('required flags: --token, --ca-hash and --certificate-key');
-  const choice = chooseRuntime(request, before, context);
+  const choice = chooseRuntime(request, former, context);
   await using _lock = await lockStopped(dataDir);
-  const name = nodeNameOf(request, { nodeName: before?.machine?.name });
+  const name = nodeNameOf(request, { nodeName: identity?.name });
   refuseOtherOwner({ runDir: runDirOf(name), dataDir });
   await awaitServer(server, request.timeoutMs, context);
   const machine = { name, address: nodeIp ?? (await sourceAddressFor(await addressOf(server))), labels };
   requireChosenIpv6(nodeIpv6, ipv6Beside(machine.address, nodeIpv6), machine.address);
   const hostRuntime = choice && (await checkHostRuntime(choice, runDirOf(name), context));
-  const saved = joinRows.filter(isForNodes).map(({ option }) => [option, before?.[option]] as const);
-  const rowOptions: RowOptions = {
-    ...Object.fromEntries(saved.filter(([, value]) => value !== undefined)),
-    ...request.rowOptions,
-  };
+  const rowOptions: RowOptions = { ...optionsOfNode(before ?? {}), ...request.rowOptions };
   await changeDiskVolumes(before, rowOptions);
   await joinControlPlane({
     dataDir,
@@ -239,36 +226,34 @@ async function enterControlPlane(
   });
 }
 
-/** The options of a machine that the request joins to its own cluster again; undefined if it is a member, or of another cluster. */
-async function formerOptions(
+/** The machine that the request joins to its own cluster again; undefined if it is a member, or of another cluster. */
+async function formerMember(
   { server, forControlPlane, caHash }: JoinRequest,
   dataDir: string,
-): Promise<ClusterOptions | undefined> {
+): Promise<ControlPlane | undefined> {
   if (server === undefined || !forControlPlane || (await trustsCa(dataDir, caHash)) !== true) return undefined;
-  const options = await lastGoodOptions(dataDir);
-  return options !== undefined && (await isFormerMember(options, server)) ? options : undefined;
+  const saved = await lastGoodCluster(dataDir);
+  return saved !== undefined && (await isFormerMember(saved.options, server)) ? saved : undefined;
 }
 
 /** The flags that also apply to a control-plane machine that has already joined. */
 const startFlags = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
 
 /** Whether the request names the cluster and the machine that the data directory already has. */
-async function isSameJoin(request: JoinRequest, { dataDir, machine }: ClusterOptions): Promise<boolean> {
+async function isSameJoin(request: JoinRequest, { name, address }: NodeIdentity, dataDir: string): Promise<boolean> {
   const { caHash, forControlPlane, nodeName, chosen } = request;
-  const isSameMachine =
-    (nodeName?.toLowerCase() ?? machine?.name) === machine?.name &&
-    (chosen.nodeIp ?? machine?.address) === machine?.address;
+  const isSameMachine = (nodeName?.toLowerCase() ?? name) === name && (chosen.nodeIp ?? address) === address;
   return forControlPlane && isSameMachine && (await trustsCa(dataDir, caHash)) === true;
 }
 
 /** @throws UsageError unless the command starts a control-plane machine that has joined, or repeats its join */
 async function checkRestart(request: JoinRequest, { dataDir, line, print }: CommandContext): Promise<void> {
-  const options = await resolveOptions(dataDir, {});
-  const { machine } = options;
-  if (machine === undefined || (options.hostNode === true && options.machines === undefined))
+  const { nodes, fixedAddress } = await savedCluster(dataDir);
+  const machine = nodes.identity;
+  if (machine === undefined || fixedAddress === undefined)
     throw new UsageError(`--data-dir: ${dataDir} already contains a cluster; choose another directory`);
   if (request.server === undefined && formatFlags(line.flags, startFlags).length === 0) return;
-  if (!(await isSameJoin(request, options)))
+  if (!(await isSameJoin(request, machine, dataDir)))
     throw new UsageError(
       `${machine.name} has already joined the control plane; start it, and change its options, with \`naru up\``,
     );
@@ -277,19 +262,19 @@ async function checkRestart(request: JoinRequest, { dataDir, line, print }: Comm
 
 export async function joinMachine(request: JoinRequest, context: CommandContext): Promise<number> {
   const { dataDir } = context;
-  const before = await readJoinOptions(dataDir);
+  const before = await savedWorker(dataDir);
   const isFirst = !existsSync(join(dataDir, files.cluster));
   if (request.forControlPlane && before !== undefined)
     throw new UsageError(
       `--control-plane: ${dataDir} holds a worker. To change its role, delete it with \`naru reset\`, which keeps its volumes`,
     );
   if (isFirst && !request.forControlPlane) return await joinAsNode(request, before, context);
-  const former = isFirst ? undefined : await formerOptions(request, dataDir);
+  const former = isFirst ? undefined : await formerMember(request, dataDir);
   await (isFirst || former !== undefined
     ? enterControlPlane(request, former, context)
     : checkRestart(request, context));
   const status = await up({ ...request, chosen: {}, hostRuntime: {}, existing: true }, context);
   if (status === 0 && request.server !== undefined && request.detach)
-    for (const line of await awaitMembership(dataDir, context.signal)) context.print(line);
+    for (const { text } of await awaitMembership(dataDir, context.signal)) context.print(text);
   return status;
 }

@@ -1,10 +1,9 @@
 import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
+import { lastGoodCluster } from '../../machine/saved-machine.ts';
 import { adminClient } from '../../membership/admin-client.ts';
 import { MachineRegistry } from '../../membership/control-plane/machine-registry.ts';
 import { removeMembers } from '../../membership/control-plane/remove-members.ts';
-import { describeCluster } from '../../spec/topology.ts';
-import { lastGoodOptions } from '../../state/saved-options.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
 
 const TIMEOUT_MS = 20_000;
@@ -14,17 +13,17 @@ const TIMEOUT_MS = 20_000;
  * the quorum. A stopped data directory may be a copy, so it removes nothing. Failures are printed, and do not stop the reset.
  */
 export async function leaveControlPlane(dataDir: string, { print, remark, signal }: CommandContext): Promise<void> {
-  const options = await lastGoodOptions(dataDir);
-  if (options?.machines === undefined || options.machines.others.length === 0) return;
-  const { name, address } = options.machines.self;
+  const controlPlane = await lastGoodCluster(dataDir);
+  const machines = controlPlane?.options.machines;
+  if (controlPlane === undefined || machines === undefined || machines.others.length === 0) return;
+  const { name, address } = machines.self;
   try {
     if (!(await new ControlClient(dataDir).isRunning())) throw new Error('it is not running');
-    const controlPlane = describeCluster(options);
     await using client = await adminClient(dataDir, controlPlane.server);
     await using probe = await HealthProbe.open(controlPlane);
     const registry = new MachineRegistry(client);
     if ((await registry.read())?.some((each) => each.address === address) !== true) return;
-    const admin = options.etcd === undefined ? probe.store : undefined;
+    const admin = controlPlane.etcd === undefined ? probe.store : undefined;
     await removeMembers([name], { registry, admin, timeoutMs: TIMEOUT_MS, signal });
     print(`removed ${name} from the control plane`);
   } catch (error) {

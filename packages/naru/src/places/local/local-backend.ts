@@ -2,10 +2,9 @@
 import { rotateBackups } from '../../backups/rotate-backups.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
-import { openNodeHost } from '../../nodes/open-node-host.ts';
-import { describeJoinedNode } from '../../spec/joined-node.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
-import { kindOf, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
+import { savedCluster, savedMachine } from '../../machine/saved-machine.ts';
+import { kindOf } from '../../state/data-dir.ts';
 import { memberDataDirs } from '../../store/member-launch.ts';
 import { printSize } from '../../store/take-backup.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
@@ -35,15 +34,11 @@ export function localBackend(context: CommandContext): Backend {
     requireRunning: async () => await supervisor.status(),
     dashboardUrl: async () => (await supervisor.status()).dashboardUrl,
     stopped: (cluster: ControlPlane) =>
-      cluster.store.kind === 'etcd'
+      cluster.etcd !== undefined
         ? { advice: 'etcd must be running for a backup' }
         : { dataDirs: memberDataDirs(cluster.processes) },
   };
-  const imageStores = async () => {
-    const joined = await readJoinOptions(dataDir);
-    const { nodes } = joined ? describeJoinedNode(joined) : await controlPlane();
-    return await openNodeHost(nodes, context).imageStores();
-  };
+  const imageStores = async () => await (await savedMachine(dataDir)).nodes.openHost(context).imageStores();
   return {
     ...commonMethods(access, context),
     ...imageMethods(imageStores, context),
@@ -62,7 +57,7 @@ export function localBackend(context: CommandContext): Backend {
       await printSize(await rotateBackups(cluster, context), context);
     },
     restore: async (request) => await restore(request, context),
-    createToken: async (request) => await createToken(ownCluster(await controlPlane()), request, context),
+    createToken: async (request) => await createToken(ownCluster(await controlPlane(), context), request, context),
     async control(action, name) {
       const names = await supervisor.act(action, name);
       print(names.length === 0 ? 'nothing to do' : `${pastTense[action]} ${names.join(', ')}`);

@@ -5,11 +5,10 @@ import { listBackups } from '../../backups/rotate-backups.ts';
 import { describeFailure, RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { findUnit } from '../../host/systemd/installed-unit.ts';
-import { removeFromHostRuntime } from '../../nodes/host/node-resources.ts';
-import { openNodeHost } from '../../nodes/open-node-host.ts';
+import type { Machine } from '../../machine/machine.ts';
+import { lastGoodMachine } from '../../machine/saved-machine.ts';
 import { backupSettings, type BackupOptions } from '../../spec/options.ts';
 import { emptyDataDir, hasKeptVolumes, readOwnership, removeGitignore, type Remains } from '../../state/data-dir.ts';
-import { lastGoodMachine, lastGoodOptions } from '../../state/saved-options.ts';
 import { diskVolumesOf, volumesIn } from '../../state/volume-directories.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
 import { endDeletedCluster } from '../../supervisor/deleted-data-dir.ts';
@@ -51,11 +50,10 @@ async function findBackups(
   return found.filter(({ names }) => names.length > 0);
 }
 
-async function releaseHost(context: CommandContext): Promise<void> {
-  const machine = await lastGoodMachine(context.dataDir);
-  if (machine === undefined) return;
-  await openNodeHost(machine.nodes, context).release();
-  for (const error of await removeFromHostRuntime(machine, context)) context.remark(error);
+async function releaseHost({ nodes, processes }: Machine, context: CommandContext): Promise<void> {
+  const host = nodes.openHost(context);
+  await host.release();
+  for (const error of (await host.removePods?.(processes)) ?? []) context.remark(error);
 }
 
 /** Removes the data directory if nothing is left in it, and reports what is. */
@@ -116,12 +114,13 @@ async function deleteMachine(request: ResetRequest, context: CommandContext): Pr
     await undoMerges(context);
   }
   await using _lock = isInner ? undefined : await lockStopped(dataDir);
-  const { etcd, rootless, backups } = (await lastGoodOptions(dataDir)) ?? {};
-  if (rootless === undefined) await releaseHost(context);
+  const machine = await lastGoodMachine(dataDir);
+  const { etcd, backups } = machine?.hasControlPlane === true ? machine.options : {};
+  if (machine?.place.namespaces === undefined) await (machine && releaseHost(machine, context));
   else if (process.getuid?.() !== 0) return await resetInUserNamespace(request, context);
   else if (!isInner && (await findClusterProcesses(dataDir)).length > 0)
     throw new Error('the cluster is still running');
-  const disk = diskVolumesOf((await lastGoodMachine(dataDir))?.options ?? {});
+  const disk = diskVolumesOf(machine?.options ?? {});
   await finish(await emptyDataDir(dataDir, ownership, request), backups, context);
   const onDisk = volumesIn(disk);
   if (disk !== undefined && onDisk.length > 0) {

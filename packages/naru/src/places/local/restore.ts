@@ -12,19 +12,21 @@ import { checkVolumeTargets, restoreVolumes } from '../../backups/volume-backup.
 import { RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { claimsWithoutData, describeLostClaims } from '../../health/claims.ts';
+import { reconfigure } from '../../machine/describe-machine.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
+import { savedCluster, saveMachine } from '../../machine/saved-machine.ts';
 import {
   otherMachines,
   recordSupersession,
   refuseWhileServed,
 } from '../../membership/control-plane/supersede-store.ts';
 import { machinesToAsk, type StoreMark } from '../../spec/agreement.ts';
-import type { Machine } from '../../spec/machines.ts';
+import type { ListedMachine } from '../../spec/machines.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import { describeCluster, type ControlPlane } from '../../spec/topology.ts';
 import { readAgreement } from '../../state/agreement-file.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
-import { forgetMachines, savedCluster, saveOptions } from '../../state/saved-options.ts';
-import { adoptVolumes, createDiskVolumes } from '../../state/volume-directories.ts';
+import { forgetMachines } from '../../state/machine-list-file.ts';
+import { createDiskVolumes } from '../../state/volume-directories.ts';
 import { memberDataDir, memberDataDirs } from '../../store/member-launch.ts';
 import { restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
 import { listNames } from '../../store/store-advice.ts';
@@ -47,7 +49,7 @@ interface Restore {
 }
 
 /** The other machines of the store that is replaced. @throws RefusedError while one of them serves it */
-async function formerMachines({ before, backup, request }: Restore): Promise<readonly Machine[]> {
+async function formerMachines({ before, backup, request }: Restore): Promise<readonly ListedMachine[]> {
   const { dataDir, machines } = before.options;
   // An earlier restore, perhaps an interrupted one, has forgotten the list.
   const known = machinesToAsk({ machines, record: await readAgreement(dataDir) });
@@ -64,7 +66,7 @@ async function mustLeavePool(
   { services }: SnapshotContents,
   { force }: RestoreRequest,
 ): Promise<boolean> {
-  const pool = plan?.options.loadBalancerPool;
+  const pool = plan?.controlPlane.options.loadBalancerPool;
   return pool !== undefined && plan?.formerAddress !== undefined && (force || (await isPoolInUse(pool, services)));
 }
 
@@ -78,9 +80,9 @@ function describeClaims({ volumes }: SnapshotContents, controlPlane: ControlPlan
 }
 
 /** The machine whose name this one has taken over cannot join it. */
-function describeFormer(former: readonly Machine[], { options }: ControlPlane): readonly string[] {
+function describeFormer(former: readonly ListedMachine[], { nodes }: ControlPlane): readonly string[] {
   const [replaced = [], others = []] = [true, false].map((isSame) =>
-    former.filter(({ name }) => (name === options.machine?.name) === isSame),
+    former.filter(({ name }) => (name === nodes.identity?.name) === isSame),
   );
   const names = listNames(others.map(({ name, address }) => `${name} (${address})`));
   return [
@@ -98,7 +100,8 @@ function describeFormer(former: readonly Machine[], { options }: ControlPlane): 
 async function install(restoring: Restore, context: CommandContext): Promise<void> {
   const { snapshot, before, backup, request } = restoring;
   const plan = backup && (await planRestore(backup, { dataDir: context.dataDir, replacesKeys: request.replacesKeys }));
-  const { options } = plan ?? before;
+  const planned = plan?.controlPlane ?? before;
+  const { options } = planned;
   const { dataDir, etcd, loadBalancerPool } = options;
   const keepsEtcd = etcd !== undefined && !request.toKvRaft;
   const adoptsOptions = plan?.adoptsOptions === true;
@@ -109,14 +112,14 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
   checkVolumeTargets(backup?.volumes ?? [], options, { needsDisk: adoptsOptions });
   const former = await formerMachines(restoring);
   // The restored store has members on this machine only.
-  const controlPlane = describeCluster({ ...options, machines: undefined, etcd: keepsEtcd ? etcd : undefined });
+  const controlPlane = reconfigure(planned, { machines: undefined, etcd: keepsEtcd ? etcd : undefined });
   const prepare = await claimDataDir(dataDir, 'cluster');
   const notes = [...(plan?.notes ?? [])];
   const finish = async (store?: StoreMark): Promise<void> => {
     await plan?.install();
     if (adoptsOptions) await createDiskVolumes(options);
-    if (controlPlane.nodes.kind === 'host') await adoptVolumes(dataDir, 'node-1');
-    if (backup?.volumes !== undefined) await restoreVolumes(request.file, options, context);
+    await controlPlane.nodes.openHost(context).adoptVolumes?.();
+    if (backup?.volumes !== undefined) await restoreVolumes(request.file, controlPlane, context);
     const contents = await inspectSnapshot(snapshot, controlPlane);
     notes.push(...describeClaims(contents, controlPlane));
     const leavesPool = await mustLeavePool(plan, contents, request);
@@ -128,7 +131,7 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
     await recordSupersession(dataDir, store, former);
     await forgetMachines(dataDir);
     if (adoptsOptions || etcd !== undefined)
-      await saveOptions({ ...controlPlane.options, ...(leavesPool && { loadBalancerPool: undefined }) });
+      await saveMachine(leavesPool ? reconfigure(controlPlane, { loadBalancerPool: undefined }) : controlPlane);
   };
   const retired = memberDataDirs(before.processes);
   const hadData = retired.some((each) => existsSync(each));

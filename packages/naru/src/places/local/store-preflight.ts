@@ -1,9 +1,9 @@
 /** Preflight checks of the store. `naru up` runs them before it starts or changes anything. */
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
+import { savedCluster } from '../../machine/saved-machine.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
-import { savedCluster } from '../../state/saved-options.ts';
 import { checkEtcd } from '../../store/etcd-preflight.ts';
 import { hasLog } from '../../store/member-launch.ts';
 import { refuseInterruptedRestore } from '../../store/restore-members.ts';

@@ -8,8 +8,8 @@ import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { currentUnitText, findUnit, InstalledUnit } from '../../host/systemd/installed-unit.ts';
 import { ServiceManager } from '../../host/systemd/service-manager.ts';
 import { settingsOf, startsDataDir, unitName, type UnitSettings } from '../../host/systemd/unit-file.ts';
-import { refuseOtherUser } from '../../state/data-dir.ts';
-import { kindOf, readJoinOptions, resolveOptions } from '../../state/saved-options.ts';
+import { savedMachine } from '../../machine/saved-machine.ts';
+import { kindOf, refuseOtherUser } from '../../state/data-dir.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
 import { joinMachine } from './join.ts';
 import { up } from './up.ts';
@@ -27,8 +27,7 @@ async function checkDataDir(dataDir: string): Promise<void> {
   await refuseOtherUser(dataDir);
   if (kindOf(dataDir) === undefined)
     throw new UsageError(`no cluster found in ${dataDir}; run \`naru up\` or \`naru join\` first`);
-  if ((await readJoinOptions(dataDir)) !== undefined) return;
-  if ((await resolveOptions(dataDir, {})).rootless !== undefined)
+  if ((await savedMachine(dataDir)).place.namespaces !== undefined)
     throw new UsageError(
       'a unit cannot run --runtime containerd without root; create the cluster with sudo, or with --runtime docker',
     );

@@ -9,10 +9,12 @@ import { memoryWarning } from '../../health/memory-use.ts';
 import { componentCommand } from '../../host/processes/component-command.ts';
 import { findLeftovers, processStartTime, zombieStatus } from '../../host/processes/process-table.ts';
 import { findUnit } from '../../host/systemd/installed-unit.ts';
-import { files, startCommands } from '../../spec/data-dir-layout.ts';
+import type { Machine } from '../../machine/machine.ts';
+import { savedCluster, savedMachine } from '../../machine/saved-machine.ts';
+import { files } from '../../spec/data-dir-layout.ts';
 import type { Role } from '../../spec/process-spec.ts';
+import { kindOf, startCommandOf } from '../../state/data-dir.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
-import { kindOf, lastGoodMachine, lastGoodOptions, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
 import { storeMembersOf } from '../../store/cluster-access.ts';
 import { blockersOfRestart, type Voter } from '../../store/replacement-plan.ts';
 import { spawnSupervisor } from '../../supervisor/background.ts';
@@ -93,12 +95,12 @@ async function requireQuorum(
 }
 
 /** @throws RefusedError if a supervisor that this command starts could not take over from the process `pid` */
-async function requireSuccession({ dataDir, context }: Upgrade, pid: number): Promise<void> {
+function requireSuccession({ place }: Machine, pid: number, context: CommandContext): void {
   const refuse = (reason: string, remedy: string): never => {
     throw new RefusedError(`cannot upgrade in place: ${reason}; ${remedy}`);
   };
   const restart = `run \`${commandLine('down', context)}\` and start it again, which restarts the pods`;
-  if ((await lastGoodOptions(dataDir))?.rootless !== undefined)
+  if (place.namespaces !== undefined)
     refuse('a new supervisor cannot enter the namespaces of a cluster without root', restart);
   if (statSync(`/proc/${pid}`, { throwIfNoEntry: false })?.uid !== process.getuid?.())
     refuse('the cluster belongs to another user', 'run this command as that user');
@@ -205,24 +207,17 @@ export async function upgradeMachine(
       `cannot upgrade in place from 0.2.0 or older; run \`${commandLine('down', context)}\` and start it again, which restarts the pods`,
     );
   // Reading the options here reports a damaged file while the old supervisor still runs.
-  const joined = await readJoinOptions(dataDir);
-  const controlPlane = joined ? undefined : await savedCluster(dataDir);
-  const start = startCommands[kindOf(dataDir) ?? 'cluster'];
+  const machine = await savedMachine(dataDir);
+  const controlPlane = machine.hasControlPlane ? machine : undefined;
+  const start = startCommandOf(dataDir);
   const pid = before?.supervisorPid ?? (await findLeftovers(dataDir))[0]?.pid;
   if (pid === undefined)
     throw new NotRunningError(
       `no cluster is running in ${dataDir}; \`${commandLine(start[0], context)}\` starts it with the installed version`,
     );
   if (kindOf(dataDir) === undefined) throw new RefusedError(`${files.cluster} is missing from ${dataDir}`);
-  const upgrade: Upgrade = {
-    dataDir,
-    start,
-    force,
-    timeoutMs: Math.min(timeoutMs, TIMEOUT_MS_MAX),
-    client,
-    context,
-  };
-  if (before === undefined) await requireSuccession(upgrade, pid);
+  const upgrade: Upgrade = { dataDir, start, force, timeoutMs: Math.min(timeoutMs, TIMEOUT_MS_MAX), client, context };
+  if (before === undefined) requireSuccession(machine, pid, context);
   const members = controlPlane?.members.map(({ name }) => name) ?? [];
   const unhealthy = before?.processes.filter(({ state }) => state !== 'running') ?? [];
   // The new version may repair a member that fails by itself, so the check before each restart decides about those.
@@ -237,8 +232,7 @@ export async function upgradeMachine(
   await componentCommand(context.print);
   const full = await describeFullDisk(dataDir);
   if (full !== undefined) throw new RefusedError(`cannot upgrade: ${full}`);
-  const { processes = [], options } = (await lastGoodMachine(dataDir)) ?? {};
-  await checkComponentFlags(processes, options?.extraConfig ?? [], context).catch((cause: Error) => {
+  await checkComponentFlags(machine.processes, machine.options.extraConfig ?? [], context).catch((cause: Error) => {
     throw new RefusedError(
       `cannot upgrade: the new version rejects its configuration, so nothing was stopped\n${cause.message}`,
       { cause },

@@ -1,15 +1,17 @@
 /** The methods that local and Compose clusters share, because both are reached from this process. */
-import { createLogger, UsageError } from '@naru/component';
+import { once } from 'node:events';
+import { createLogger } from '@naru/component';
 import { takeFullBackup } from '../../backups/full-backup.ts';
 import { takePlainBackup } from '../../backups/plain-backup.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { ensureClusterPki, keepRenewed } from '../../pki/cluster-pki.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
 import { hideFromGit } from '../../state/data-dir.ts';
+import { StoreObserver } from '../../store/observer/store-observer.ts';
+import { printStore, type StoreView } from '../../store/observer/store-view.ts';
 import { printSize, type SnapshotOptions } from '../../store/take-backup.ts';
-import { followCluster } from '../../supervisor/follow-cluster.ts';
 import { dashboardLine } from '../../supervisor/services/dashboard/host-dashboard.ts';
 import type { Backend } from '../backend.ts';
 import { manageMembers } from './members.ts';
@@ -46,15 +48,15 @@ export function commonMethods(
       print(dashboardLine(url));
     },
     leader: async () => await printLeader(await controlPlane(), context),
-    async watch(options) {
+    async watch({ json }) {
       await requireRunning();
-      return await followCluster(await controlPlane(), context, options);
+      const show = json ? (view: StoreView) => print(JSON.stringify(view)) : printStore(print);
+      await using _observer = await StoreObserver.start(await controlPlane(), show);
+      if (!signal.aborted) await once(signal, 'abort');
     },
     member: async (request) => await manageMembers(request, await controlPlane(), requireRunning, context),
     async backup({ isFull, hasVolumes, file, forEtcd }) {
       const cluster = await controlPlane();
-      if (hasVolumes === true && cluster.place.kind === 'compose')
-        throw new UsageError('--volumes: under Compose, only the nodes have their volumes');
       const options = { controlPlane: cluster, file, stopped: stopped(cluster), forEtcd };
       await (isFull ? takeFullBackup({ ...options, hasVolumes }, context) : takePlainBackup(options, context));
       if (file !== undefined) await printSize(file, context);

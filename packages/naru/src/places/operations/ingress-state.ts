@@ -1,6 +1,6 @@
 import type { HealthProbe } from '../../health/health-probe.ts';
 import { nativeIngressOf } from '../../host/ingress-proxy.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 
 const HOSTS_PER_LINE_MAX = 10;
 const hostMetric = /^naru_ingress_host_native\{listener="([^"\n]*)",host="([^"\n]*)",reason="([^"\n]*)"\} (\d)$/gmu;

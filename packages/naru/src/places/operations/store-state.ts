@@ -3,8 +3,8 @@ import { poll } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
 import type { StoreMember } from '../../spec/store-members.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
 import {

@@ -4,8 +4,11 @@ import { formatTime, parseTime, secrets, secretTypes, type Secret } from '@naru/
 import type { RestClient } from '@naru/client';
 import { newKubeconfig, UsageError } from '@naru/component';
 import { until } from '@naru/component/poll';
-import { formatTable, type CommandContext } from '../../base/terminal.ts';
+import { formatTable, type CommandContext, type HostContext } from '../../base/terminal.ts';
 import { addressesOf, missingIpv6 } from '../../host/host-addresses.ts';
+import { reconfigure } from '../../machine/describe-machine.ts';
+import type { ControlPlane } from '../../machine/machine.ts';
+import { saveMachine } from '../../machine/saved-machine.ts';
 import { adminClient } from '../../membership/admin-client.ts';
 import { newCertificateKey } from '../../membership/control-plane/invitation.ts';
 import { invitationObjects, openControlPlane } from '../../membership/control-plane/open-control-plane.ts';
@@ -19,11 +22,7 @@ import {
   type ManagedObject,
 } from '../../membership/joining/cluster-objects.ts';
 import { caCertHash } from '../../membership/joining/discovery.ts';
-import { openToJoinedHosts } from '../../nodes/namespaces/joined-hosts.ts';
 import { damagedCredentials, parses, readPem } from '../../pki/pem-files.ts';
-import { sharedNetwork } from '../../spec/container-network.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
-import { saveOptions } from '../../state/saved-options.ts';
 import type { TokenRequest } from '../backend.ts';
 
 const NODE_TTL_MS = 86_400_000;
@@ -47,25 +46,26 @@ export interface JoinableCluster extends ClusterSettings {
 }
 
 /** Describes a cluster started by `naru up`. @throws UsageError if other hosts cannot join it */
-export function ownCluster(controlPlane: ControlPlane): JoinableCluster {
+export function ownCluster(controlPlane: ControlPlane, context: HostContext): JoinableCluster {
   const { options, nodes, apiserverPort, pki } = controlPlane;
-  const address = options.machines?.self.address ?? options.machine?.address ?? addressesOf(options.listen)[0];
-  if (!controlPlane.expectsJoinedNodes || address === undefined)
+  const address = options.machines?.self.address ?? nodes.identity?.address ?? addressesOf(options.listen)[0];
+  const network = nodes.joinNetwork;
+  if (network === undefined || options.listen === undefined || address === undefined)
     throw new UsageError(
       'other hosts can only join a cluster started with `naru up --host-node` or `naru up --runtime containerd --listen ADDRESS`, as root',
     );
-  const { ipFamily, listenIpv6, machine } = options;
+  const { ipFamily, listenIpv6 } = options;
   if (ipFamily !== undefined && listenIpv6 === undefined) throw missingIpv6(address);
-  const nodeGateway = machine?.nodeGateway ?? [address, listenIpv6 ?? []].flat().join();
+  const nodeGateway = nodes.identity?.nodeGateway ?? [address, listenIpv6 ?? []].flat().join();
   return {
     server: `https://${address}:${apiserverPort}`,
     pki,
     controlPlane,
-    network: { ...sharedNetwork(options), ...(options.hostNode !== true && { nodeGateway }), cni: options.cni },
+    network: { ...network, ...(network.nodeCidr !== undefined && { nodeGateway }), cni: options.cni },
     registries: options.registries,
     async open() {
-      if (nodes.kind === 'containerd') await openToJoinedHosts(nodes.network, options.listen ?? '');
-      await saveOptions({ ...options, joinable: true });
+      await nodes.openHost(context).openToJoinedHosts?.();
+      await saveMachine(reconfigure(controlPlane, { joinable: true }));
     },
   };
 }

@@ -1,16 +1,12 @@
-/** Decides whether a cluster runs without root, and with which cgroups. */
+/** Finds the cgroup in which a cluster without root can enforce limits. */
 import { existsSync } from 'node:fs';
 import { access, constants, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { UsageError } from '@naru/component';
 import { runProgram } from '@naru/node';
 import { requiredControllers } from '../../host/requirements.ts';
-import type { Place } from '../../spec/cluster-spec.ts';
-import { files } from '../../spec/data-dir-layout.ts';
-import type { ClusterOptions } from '../../spec/options.ts';
-import { isInNamespaces } from './namespace-processes.ts';
 
-type CgroupSource = Extract<Place, { kind: 'rootless' }>['cgroups'];
+/** A new scope of the user's systemd instance, the current cgroup, or none, and so no resource limits. */
+export type CgroupSource = 'systemd' | 'current' | 'none';
 
 export const CGROUP_ROOT = '/sys/fs/cgroup';
 const DELEGATE_FILE = '/etc/systemd/system/user@.service.d/delegate.conf';
@@ -34,7 +30,7 @@ async function isDelegated(cgroup: string): Promise<boolean> {
 }
 
 /** Prefers a new scope: below a user's systemd instance all cgroups are writable, but only delegated ones may be changed. */
-async function findCgroupSource(env: NodeJS.ProcessEnv): Promise<CgroupSource> {
+export async function findCgroupSource(env: NodeJS.ProcessEnv): Promise<CgroupSource> {
   if (!hasCgroupV2()) return 'none';
   const [program, ...args] = [...inDelegatedScope, 'cat', '/proc/self/cgroup'];
   const scope = await runProgram(program, args, { env, timeoutMs: SYSTEMD_TIMEOUT_MS }).catch(() => undefined);
@@ -54,22 +50,3 @@ export async function missingForLimits(env: NodeJS.ProcessEnv): Promise<string |
     : 'cgroup v2: add systemd.unified_cgroup_hierarchy=1 to the kernel command line, and reboot';
   return `CPU and memory limits are not enforced without ${remedy}`;
 }
-
-/**
- * Sets `rootless` in the options of `naru up`, if a user other than root starts container nodes.
- * @throws UsageError if the cluster was created in the other mode
- */
-export async function withRootless(options: ClusterOptions, env: NodeJS.ProcessEnv): Promise<ClusterOptions> {
-  if (options.runtime !== 'containerd' || isInNamespaces(env)) return options;
-  const isRoot = process.getuid?.() === 0;
-  // The files of images and volumes have other owners in each mode.
-  if (existsSync(join(options.dataDir, files.cluster)) && isRoot !== (options.rootless === undefined))
-    throw new UsageError(
-      `the cluster in ${options.dataDir} was created ${isRoot ? 'without root; start it as its owner' : 'by root; start it with sudo'}, or choose another --data-dir`,
-    );
-  return isRoot ? options : { ...options, rootless: { cgroups: await findCgroupSource(env) } };
-}
-
-/** Whether the cluster runs without root, and this process is outside its namespaces. */
-export const isOutsideNamespaces = (options: ClusterOptions | undefined, env: NodeJS.ProcessEnv): boolean =>
-  options?.rootless !== undefined && !isInNamespaces(env);

@@ -12,8 +12,8 @@ import { slirp } from '../../spec/address-ranges.ts';
 import { containerNetwork } from '../../spec/container-network.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { HOST_NAME } from '../../spec/host-name.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
-import { CGROUP_ROOT } from './delegated-cgroup.ts';
+import type { NamespacedCluster } from '../place.ts';
+import { CGROUP_ROOT, type CgroupSource } from './delegated-cgroup.ts';
 import { PortPublisher, RootlessKitPorts, type Port } from './port-publisher.ts';
 import { fixedPorts, stateDirOf } from './rootlesskit.ts';
 
@@ -77,23 +77,23 @@ async function addHostName(env: NodeJS.ProcessEnv): Promise<void> {
   if (!hosts.startsWith(line)) await writeDurably('/etc/hosts', line + hosts, { mode: 0o644 });
 }
 
-/** Returns undefined for a cluster that runs as root. Otherwise, ports stay published on the host until the result is disposed. */
+/** Ports stay published on the host until the result is disposed. */
 export async function prepareNamespaces(
-  controlPlane: ControlPlane,
+  cluster: NamespacedCluster,
+  cgroups: CgroupSource,
   logger: Logger,
   env: NodeJS.ProcessEnv,
-): Promise<AsyncDisposable | undefined> {
-  const { place, options } = controlPlane;
-  if (place.kind !== 'rootless') return undefined;
+): Promise<AsyncDisposable> {
+  const { options } = cluster;
   for (const path of [...nodePaths, containerNetwork(options).runFolder])
     if ((await lstat(path).catch(() => undefined))?.isSymbolicLink() === true) await unlink(path);
   const isUpgrade = (await findLeftovers(options.dataDir)).length > 0;
-  if (place.cgroups !== 'none' && !isUpgrade) await mountDelegatedCgroup();
+  if (cgroups !== 'none' && !isUpgrade) await mountDelegatedCgroup();
   await runProgram('nft', [hostLoopbackRules(loopbackPorts(options.registries ?? {}))]);
   await addHostName(env);
   return new PortPublisher({
     host: new RootlessKitPorts(join(stateDirOf(options.dataDir), 'api.sock')),
-    fixed: fixedPorts(controlPlane).map(({ port }) => port),
+    fixed: fixedPorts(cluster).map(({ port }) => port),
     onRefused: async (port, reason) => await reportUnpublishedPort(port, reason, { dataDir: options.dataDir, logger }),
     logger,
   });

@@ -16,17 +16,14 @@ import { mainAddress } from '../../host/host-addresses.ts';
 import { loopbackPorts } from '../../host/registries/registry-hosts.ts';
 import { slirp } from '../../spec/address-ranges.ts';
 import { portOffsets } from '../../spec/ports.ts';
-import type { ControlPlane } from '../../spec/topology.ts';
-import { inDelegatedScope } from './delegated-cgroup.ts';
+import type { NamespacedCluster, UserNamespaces } from '../place.ts';
+import { inDelegatedScope, type CgroupSource } from './delegated-cgroup.ts';
 import { findClusterProcesses, killProcesses, markerOf, namespaceOf } from './namespace-processes.ts';
 
 export const stateDirOf = (dataDir: string): string => join(dataDir, 'rootlesskit-state');
 
 /** The ports that must answer as soon as the cluster is ready. `PortPublisher` publishes all others. */
-export function fixedPorts({
-  options,
-  members,
-}: ControlPlane): readonly { readonly name: string; readonly port: number }[] {
+export function fixedPorts({ options, members }: NamespacedCluster): ReturnType<UserNamespaces['ports']> {
   const at = (name: string, offset: number) => ({ name, port: options.portBase + offset });
   return [
     at('the API server', portOffsets.apiserver),
@@ -38,8 +35,12 @@ export function fixedPorts({
 }
 
 /** Creates RootlessKit's state directory. @returns the words to put before the supervisor's command line */
-export async function prepareLauncher(controlPlane: ControlPlane, env: NodeJS.ProcessEnv): Promise<readonly string[]> {
-  const { dataDir, rootless, registries = {} } = controlPlane.options;
+export async function prepareLauncher(
+  cluster: NamespacedCluster,
+  cgroups: CgroupSource,
+  env: NodeJS.ProcessEnv,
+): Promise<readonly string[]> {
+  const { dataDir, registries = {} } = cluster.options;
   const stateDir = stateDirOf(dataDir);
   // Fails if the directory exists: RootlessKit would delete its contents.
   await mkdir(stateDir, { mode: 0o700 }).catch((cause: Error) => {
@@ -51,18 +52,18 @@ export async function prepareLauncher(controlPlane: ControlPlane, env: NodeJS.Pr
     `PATH=${withSystemPath(env)['PATH']}`,
     `NARU_HOST_LOOPBACK=${slirp.host}`,
     `NARU_HOST_ADDRESS=${mainAddress() ?? ''}`,
-    ...(rootless?.cgroups === 'systemd' ? inDelegatedScope : []),
+    ...(cgroups === 'systemd' ? inDelegatedScope : []),
     'rootlesskit',
     `--state-dir=${stateDir}`,
     '--net=slirp4netns',
     ...(loopbackPorts(registries).length === 0 ? ['--disable-host-loopback'] : []),
     '--port-driver=builtin',
-    ...fixedPorts(controlPlane).map(({ port }) => `--publish=${LOOPBACK}:${port}:${port}/tcp`),
+    ...fixedPorts(cluster).map(({ port }) => `--publish=${LOOPBACK}:${port}:${port}/tcp`),
     '--propagation=rslave',
     // Pods with hostNetwork or hostIPC join these namespaces. They may not join the host's.
     '--utsns',
     '--ipcns',
-    ...(rootless?.cgroups === 'none' ? [] : ['--cgroupns']),
+    ...(cgroups === 'none' ? [] : ['--cgroupns']),
     ...['/etc', '/run', '/var/lib', '/var/log'].map((each) => `--copy-up=${each}`),
     'env',
     markerOf(dataDir, 'node'),

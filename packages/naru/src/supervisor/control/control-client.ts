@@ -31,7 +31,7 @@ export class ControlClient {
     );
   }
 
-  /** See `Readiness.diagnose`. Empty if the request fails. */
+  /** See `HealthWatch.diagnose`. Empty if the request fails. */
   async diagnose(): Promise<readonly string[]> {
     return (await this.#call('GET', '/diagnosis').catch(() => [])) as readonly string[];
   }

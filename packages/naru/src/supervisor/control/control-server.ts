@@ -35,22 +35,18 @@ async function followStop(supervisor: Supervisor, response: ServerResponse): Pro
   await finished(response).catch(() => undefined);
 }
 
-/** The services that run in the supervisor's own process once the cluster is ready. */
-export interface ReadyServices extends AsyncDisposable {
-  readonly dashboardUrl: string;
-}
-
 /** Serves the other `naru` commands over a unix socket that only this user can open. */
 export class ControlServer implements AsyncDisposable {
   readonly #app: FastifyInstance;
   readonly #dataDir: string;
   #address: Disposable | undefined;
   readonly #followers: Promise<void>[] = [];
-  #services: ReadyServices | 'starting' | undefined;
 
   constructor(options: {
     readonly supervisor: Supervisor;
     readonly dataDir: string;
+    /** What the supervisor's services add to its status, or change in it. */
+    readonly moreStatus?: () => Partial<ClusterStatus>;
     /** Describes what is wrong with the host. */
     readonly hostFaults?: (() => Promise<readonly string[]>) | undefined;
     /** Called when a client asks to stop the cluster. */
@@ -65,14 +61,8 @@ export class ControlServer implements AsyncDisposable {
       const known = error instanceof RefusedError ? 409 : error instanceof UnknownProcessError ? 404 : undefined;
       return await reply.code(known ?? error.statusCode ?? 500).send({ message: error.message });
     });
-    this.#app.get('/status', (): ClusterStatus => {
-      const status = supervisor.status();
-      const services = this.#services;
-      // `naru up --detach` prints the URL as soon as the status is ready.
-      if (services === 'starting') return { ...status, ready: false };
-      return services === undefined ? status : { ...status, dashboardUrl: services.dashboardUrl };
-    });
-    this.#app.get('/diagnosis', async () => await supervisor.readiness.diagnose());
+    this.#app.get('/status', (): ClusterStatus => ({ ...supervisor.status(), ...options.moreStatus?.() }));
+    this.#app.get('/diagnosis', async () => await supervisor.diagnose());
     this.#app.get('/host', async () => (await options.hostFaults?.()) ?? []);
     this.#app.post<{ Querystring: { graceMs?: string; follow?: string } }>('/stop', async ({ query }, reply) => {
       if (query.graceMs !== undefined) {
@@ -108,11 +98,6 @@ export class ControlServer implements AsyncDisposable {
       if (supervisor.status().stopping !== true) execSuccessor(body, env);
       return undefined;
     });
-  }
-
-  /** The status is not reported as ready while the services are `starting`. */
-  setServices(services: ReadyServices | 'starting' | undefined): void {
-    this.#services = services;
   }
 
   async start(): Promise<void> {

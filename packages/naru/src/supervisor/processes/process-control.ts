@@ -76,7 +76,7 @@ export class ProcessControl {
   async #restartCompact(chosen: readonly ManagedProcess[]): Promise<void> {
     if (chosen.length === 0) return;
     for (const each of this.#processes.all) if (each.isCompact) each.resume();
-    // The controlPlane lists servers before their clients.
+    // A machine lists servers before their clients.
     for (const each of chosen.toReversed()) await each.stop(STOP_GRACE_MS);
     if (!this.#processes.signal.aborted) for (const each of chosen) each.start();
   }

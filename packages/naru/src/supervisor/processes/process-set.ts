@@ -16,6 +16,8 @@ import { sharedPortArgs } from './shared-port.ts';
 export interface ProcessSetOptions {
   readonly dataDir: string;
   readonly processes: readonly ProcessSpec[];
+  /** The saved --extra-config, which the processes' flags already include. */
+  readonly extraConfig?: readonly string[] | undefined;
   readonly command: ComponentCommand;
   readonly env: NodeJS.ProcessEnv;
   readonly logger: Logger;

@@ -3,8 +3,8 @@ import { configMaps } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { localRegistry } from '../../../host/registries/registry-hosts.ts';
+import type { ControlPlane } from '../../../machine/machine.ts';
 import { adminClient } from '../../../membership/admin-client.ts';
-import type { ControlPlane } from '../../../spec/topology.ts';
 import { ownedBy } from './addon-objects.ts';
 
 const name = 'local-registry-hosting';
@@ -30,7 +30,7 @@ export async function announceLocalRegistry(
   { nodes, options, server }: ControlPlane,
   print: (line: string) => void,
 ): Promise<void> {
-  if (nodes.kind !== 'containerd') return;
+  if (nodes.relaysRegistries !== true) return;
   try {
     await using client = await adminClient(options.dataDir, server);
     await publishRegistry(client, localRegistry(options.registries ?? {}));

@@ -2,9 +2,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { keyOf, type Addon, type Stored } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
+import type { ControlPlane } from '../../../machine/machine.ts';
 import { adminClient } from '../../../membership/admin-client.ts';
 import { disabledAddonsOf } from '../../../spec/addons.ts';
-import type { ControlPlane } from '../../../spec/topology.ts';
 import { objectsOf, type AddonObjects } from './addon-objects.ts';
 
 /** The longest time by which the removal delays a start. A webhook whose pod is still starting can hold it up. */

@@ -1,6 +1,7 @@
 /** Runs the dashboard in the process that observes the cluster: the supervisor, or the Compose service `naru`. */
 import { join } from 'node:path';
 import { namespaces, roleBindings, type KubeObject, type Named } from '@naru/api';
+import { pageDirOf } from '@naru/bundler';
 import { followKubeconfig, loadKubeconfig, RestClient } from '@naru/client';
 import { createLogger, systemEnvironment, type HostPort } from '@naru/component';
 import type { ControlPlane as ShownControlPlane } from '@naru/dashboard';
@@ -8,10 +9,9 @@ import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { root } from '../../../base/installation.ts';
 import type { HealthProbe } from '../../../health/health-probe.ts';
 import { readMemoryUse } from '../../../health/memory-use.ts';
+import type { ControlPlane } from '../../../machine/machine.ts';
 import { files } from '../../../spec/data-dir-layout.ts';
-import type { ControlPlane } from '../../../spec/topology.ts';
 import type { StoreObserver } from '../../../store/observer/store-observer.ts';
-import { pageDirOf } from '@naru/bundler';
 
 const USER = 'system:dashboard';
 /** The ClusterRole with the dashboard's write permissions, which are bound only in the example's namespace. */

@@ -1,11 +1,12 @@
 /** Where a machine's supervisor serves metrics, and with which credentials. Pure. */
 import { join } from 'node:path';
 import type { TlsFiles } from '@naru/component';
-import { identityFiles, type JoinedNode } from '../../../spec/joined-node.ts';
+import { storeTlsFiles } from '../../../machine/control-plane-processes.ts';
+import type { ControlPlane, Worker } from '../../../machine/machine.ts';
+import { identityFiles } from '../../../spec/join-options.ts';
 import { backupSettings } from '../../../spec/options.ts';
 import { monitoringPortOf, portOffsets } from '../../../spec/ports.ts';
 import { flagValue, type ProcessSpec } from '../../../spec/process-spec.ts';
-import { storeTlsFiles, type ControlPlane } from '../../../spec/topology.ts';
 
 export interface MonitoredMachine {
   readonly dataDir: string;
@@ -43,7 +44,7 @@ export function monitoredControlPlane({ options, processes, bindAddresses, pki }
 }
 
 /** A worker serves metrics on the node's address, with the kubelet's certificate. Its port base is that of the API server. */
-export function monitoredWorker({ options: { dataDir, nodeIp, server }, processes }: JoinedNode): MonitoredMachine {
+export function monitoredWorker({ options: { dataDir, nodeIp, server }, processes }: Worker): MonitoredMachine {
   const { args = [] } = processes.find(({ role }) => role === 'kubelet') ?? {};
   const certDir = flagValue(args, 'cert-dir') ?? join(flagValue(args, 'root-dir') ?? dataDir, 'pki');
   const serving = join(certDir, 'kubelet-server-current.pem');

@@ -18,9 +18,9 @@ import type { Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { HOST_IMAGE, refusedField } from '@naru/embedded/host-images';
 import { commandLine, type CommandContext } from '../../../base/terminal.ts';
+import type { ControlPlane } from '../../../machine/machine.ts';
 import { adminClient } from '../../../membership/admin-client.ts';
 import { flagValue } from '../../../spec/process-spec.ts';
-import type { ControlPlane } from '../../../spec/topology.ts';
 
 type WithMetadata = Pick<KubeObject, 'metadata'>;
 
@@ -78,15 +78,14 @@ export async function refusedWorkloadsWarning(
   context: CommandContext,
 ): Promise<string | undefined> {
   const kubelet = processes.find(({ role }) => role === 'kubelet');
-  if (nodes.kind !== 'process' || kubelet === undefined) return undefined;
+  if (nodes.pods !== 'processes' || kubelet === undefined) return undefined;
   try {
     await using client = await adminClient(options.dataDir, server);
     const lines = await refusedWorkloads(client, flagValue(kubelet.args, 'host-images')?.split(',') ?? []);
     if (lines.length === 0) return undefined;
-    const remedy =
-      place.kind === 'compose'
-        ? 'run: NARU_HOST_IMAGES=IMAGE,... docker compose up'
-        : `stop this cluster and run: ${commandLine('up --host-images IMAGE,...', context)}`;
+    const remedy = place.isUnsupervised
+      ? 'run: NARU_HOST_IMAGES=IMAGE,... docker compose up'
+      : `stop this cluster and run: ${commandLine('up --host-images IMAGE,...', context)}`;
     return [
       'warning: these workloads start no containers with the images shown, because their commands would run on this host:',
       ...lines.map((line) => `  ${line}`),

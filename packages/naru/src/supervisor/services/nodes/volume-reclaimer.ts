@@ -5,9 +5,9 @@ import { followKubeconfig, RestClient, SharedInformer } from '@naru/client';
 import { createLogger, messageOf, systemEnvironment } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { shortList } from '../../../base/terminal.ts';
+import type { ControlPlane } from '../../../machine/machine.ts';
 import { files } from '../../../spec/data-dir-layout.ts';
 import { flagValue } from '../../../spec/process-spec.ts';
-import type { ControlPlane } from '../../../spec/topology.ts';
 import { diskVolumesOf, volumesIn } from '../../../state/volume-directories.ts';
 
 /** The directories of provisioned volumes that no kubelet may have any more. */

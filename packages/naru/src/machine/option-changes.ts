@@ -1,10 +1,11 @@
 /** Describes how a start changes the saved options, so that none is dropped without a message. Pure. */
 import { createHash } from 'node:crypto';
-import { settingName } from './extra-config.ts';
-import type { JoinOptions } from './joined-node.ts';
-import { optionTable, type ClusterOptions } from './options.ts';
+import { settingName } from '../spec/extra-config.ts';
+import type { JoinOptions } from '../spec/join-options.ts';
+import { optionTable } from '../spec/options.ts';
+import type { SavedOptions } from './saved-options.ts';
 
-type Options = Partial<ClusterOptions & JoinOptions>;
+type Options = Partial<SavedOptions & JoinOptions>;
 type Value = string | number | boolean | readonly string[] | undefined;
 
 const seconds = (ms: number | undefined): Value => (ms === undefined ? undefined : `${ms / 1000}s`);

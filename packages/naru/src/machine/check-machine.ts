@@ -1,18 +1,16 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { keyFiles } from '../../backups/cluster-keys.ts';
-import { RefusedError } from '../../base/errors.ts';
-import { addressesOf } from '../../host/host-addresses.ts';
-import { files } from '../../spec/data-dir-layout.ts';
-import type { ClusterOptions } from '../../spec/options.ts';
-import { ANY_ADDRESS } from '../../spec/ports.ts';
+import { RefusedError } from '../base/errors.ts';
+import { addressesOf } from '../host/host-addresses.ts';
+import { files, keyFiles } from '../spec/data-dir-layout.ts';
+import { ANY_ADDRESS } from '../spec/ports.ts';
+import type { Placement } from './machine.ts';
 
 /**
  * Checks that a machine can still play its part in the control plane.
  * @throws RefusedError
  */
-export function checkMachine({ dataDir, machine, machines, hostNode }: ClusterOptions): void {
-  const address = machines?.self.address ?? (hostNode === true ? undefined : machine?.address);
+export function checkMachine({ options: { dataDir, machines }, fixedAddress: address }: Placement): void {
   if (address === undefined) return;
   // A machine on its own replaces a missing key, but the other machines would not trust the new one.
   const lost = keyFiles.find((name) => name.endsWith('.key') && !existsSync(join(dataDir, files.pki, name)));

@@ -4,8 +4,9 @@ import type { AddressInfo, Socket } from 'node:net';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
-import { waitUntilReady } from '../src/supervisor/follow-cluster.ts';
+import { waitUntilReady } from '../src/places/compose/compose-start.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
+import { HealthProbe } from '../src/health/health-probe.ts';
 
 await t.test('the wait for a slow cluster polls less often, and reuses its connection to the store', async (t) => {
   const cwd = t.testdir();
@@ -37,9 +38,13 @@ await t.test('the wait for a slow cluster polls less often, and reuses its conne
     if (responseTimesMs.length === 0) stop.abort();
     await settle();
   };
+  await using probe = await HealthProbe.open({ server, storeEndpoints: [server], pki });
   await waitUntilReady(
-    { server, storeEndpoints: [server], pki },
-    { processes: [{ name: 'kv-1', role: 'kv', healthUrl: `${server}/health` }], nodes: 0 },
+    {
+      processes: [{ name: 'kv-1', role: 'kv', package: 'kv-raft', args: [], healthUrl: `${server}/health` }],
+      nodeCount: 0,
+    },
+    probe,
     { print: () => undefined, signal: stop.signal },
     { monotonic: () => nowMs, sleep },
   );

@@ -1,12 +1,17 @@
-/** The placement of the cluster in docker-compose.yml. The services' flags come from `topology.ts`. */
+/** The placement of the cluster in docker-compose.yml. */
 import { LOOPBACK, nodeName, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
-import { containerNetwork, inClusterFamilies, primaryOf } from './container-network.ts';
-import { optionsOfVariables } from './option-rows.ts';
-import { defaultOptions } from './options.ts';
-import { loopbackNetwork, routedNetwork, type Placement } from './placement.ts';
-import { ANY_ADDRESS, portOffsets } from './ports.ts';
-import type { ProcessSpec } from './process-spec.ts';
-import { describePlacement, type ControlPlane } from './topology.ts';
+import { describePlacement } from '../../machine/control-plane-processes.ts';
+import type { Placement, ControlPlane } from '../../machine/machine.ts';
+import { routedNetwork } from '../../nodes/image-nodes.ts';
+import { withoutResources } from '../../nodes/node-host.ts';
+import { processNodes } from '../../nodes/process/process-nodes.ts';
+import { containerNetwork, inClusterFamilies, primaryOf } from '../../spec/container-network.ts';
+import { DOCKER_HOST_NAME } from '../../spec/host-name.ts';
+import { optionsOfVariables } from '../../spec/option-rows.ts';
+import { defaultOptions } from '../../spec/options.ts';
+import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
+import type { ProcessSpec } from '../../spec/process-spec.ts';
+import type { Place } from '../place.ts';
 
 /** Whether the nodes run images (docker-compose.yml) or processes (docker-compose.processes.yml). */
 export type ComposeNodes = 'images' | 'processes';
@@ -24,6 +29,14 @@ const LOOPBACK_API_ADDRESS = `127.${LOOPBACK_BLOCK}.0.1`;
 
 const IMAGE_ADVICE =
   'To run images, stop this cluster with `docker compose down`, remove the override for process nodes, set another COMPOSE_PROJECT_NAME in .env, and run: docker compose up';
+
+const composePlace: Place = {
+  isOnHostNetwork: false,
+  isUnsupervised: true,
+  hostTarget: DOCKER_HOST_NAME,
+  publishedNodePorts: `${publishedNodePorts.first}-${publishedNodePorts.last}`,
+  whyNoVolumeBackup: 'under Compose, only the nodes have their volumes',
+};
 
 interface ComposeSettings {
   readonly dataDir: string;
@@ -52,28 +65,24 @@ function composePlacement({ dataDir, nodes, address, ipv6Address, ipFamily, env 
     kv,
     apiservers: 1,
     listen: ANY_ADDRESS,
-    egress: true,
   };
   const common = {
     pki: dataDir,
     apiserverPort,
     server: `https://${LOOPBACK}:${apiserverPort}`,
     componentServer: `https://${FRONT_SERVICE}:${apiserverPort}`,
-    place: { kind: 'compose' } as const,
-    store: {
-      kind: 'built-in',
-      remoteMembers: [],
-      members: Array.from({ length: kv }, (_, i) => `kv-${i + 1}`).map((name) => ({
-        name,
-        clientUrl: `https://${name}:2379`,
-        peerUrl: `https://${name}:2380`,
-        listenClientUrl: `https://${ANY_ADDRESS}:2379`,
-        listenPeerUrl: `https://${ANY_ADDRESS}:2380`,
-        metricsUrl: `http://${LOOPBACK}:${KV_METRICS_PORT}`,
-      })),
-    } as const,
+    place: composePlace,
+    etcd: undefined,
+    remoteMembers: [],
+    members: Array.from({ length: kv }, (_, i) => `kv-${i + 1}`).map((name) => ({
+      name,
+      clientUrl: `https://${name}:2379`,
+      peerUrl: `https://${name}:2380`,
+      listenClientUrl: `https://${ANY_ADDRESS}:2379`,
+      listenPeerUrl: `https://${ANY_ADDRESS}:2380`,
+      metricsUrl: `http://${LOOPBACK}:${KV_METRICS_PORT}`,
+    })),
     recordDir: '/store',
-    publishedNodePorts: `${publishedNodePorts.first}-${publishedNodePorts.last}`,
     publishedIngressPorts: {
       http: Number(env['NARU_HTTP_PORT'] ?? portBase + portOffsets.ingressHttp),
       https: Number(env['NARU_HTTPS_PORT'] ?? portBase + portOffsets.ingressHttps),
@@ -82,32 +91,40 @@ function composePlacement({ dataDir, nodes, address, ipv6Address, ipFamily, env 
   };
   const bindAddresses = { apiserver: [ANY_ADDRESS], ingress: ANY_ADDRESS, clusterDns: address, metricsServer: address };
   if (nodes === 'images') {
-    const ranges = routedNetwork(containerNetwork({ portBase, nodes: 0, ipFamily }));
-    const own = inClusterFamilies(ranges, [address, ipv6Address]) || address;
+    const { network } = routedNetwork(containerNetwork({ portBase, nodes: 0, ipFamily }));
+    const own = inClusterFamilies(network, [address, ipv6Address]) || address;
     const apiserver = [ANY_ADDRESS, ipv6Address ?? []].flat();
     return {
       ...common,
-      ...ranges,
-      options: { ...options, nodes: 0, runtime: 'containerd', ipFamily },
-      nodes: { kind: 'joined' },
+      ...network,
+      options: { ...options, nodes: 0, ipFamily },
+      // None starts with the control plane. Each node's container joins it as a worker.
+      nodes: {
+        pods: 'containers',
+        network,
+        settings: [],
+        hasEgress: true,
+        hostProxy: { address, ipv6Address, flags: { 'proxy-mode': 'auto', 'cluster-cidr': network.podCidr } },
+        problems: [],
+        notice: () => [],
+        openHost: () => withoutResources('joined'),
+      },
       expectsJoinedNodes: true,
       ingressAddress: own,
       bindAddresses: { ...bindAddresses, apiserver, clusterDns: primaryOf(own), health: ANY_ADDRESS },
       advertiseAddress: primaryOf(own),
-      hostProxy: { address, ipv6Address, ownsFirewall: true },
     };
   }
-  const network = loopbackNetwork(LOOPBACK_BLOCK, nodeNames.length);
+  const ofProcesses = { ...options, nodes: nodeNames.length, imageAdvice: IMAGE_ADVICE };
+  const local = processNodes(ofProcesses, { block: LOOPBACK_BLOCK, usesDnsService: true });
   return {
     ...common,
-    ...network,
-    options: { ...options, nodes: nodeNames.length, runtime: 'process', imageAdvice: IMAGE_ADVICE },
-    nodes: { kind: 'process' },
+    ...local.network,
+    options: ofProcesses,
+    nodes: { ...local, hasEgress: true },
     expectsJoinedNodes: false,
-    podResolver: network.dnsServiceIp,
     bindAddresses: { ...bindAddresses, health: LOOPBACK },
     advertiseAddress: LOOPBACK_API_ADDRESS,
-    hostProxy: undefined,
   };
 }
 
@@ -116,7 +133,7 @@ function serviceName({ name, role, node }: ProcessSpec): string {
 }
 
 /**
- * The controlPlane of the Compose cluster. Processes are named after their services, and health URLs are reachable from the front
+ * The control plane of the Compose cluster. Processes are named after their services, and health URLs are reachable from the front
  * service.
  */
 export function describeCompose(settings: ComposeSettings): ControlPlane {

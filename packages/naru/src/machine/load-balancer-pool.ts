@@ -12,28 +12,25 @@ import {
   type Cidr,
 } from '@naru/api';
 import { invalidArgument, UsageError } from '@naru/component';
-import { specOf } from './cluster-spec.ts';
-import type { ClusterOptions } from './options.ts';
-import { ANY_ADDRESS } from './ports.ts';
+import { ANY_ADDRESS } from '../spec/ports.ts';
+import type { Placement } from './machine.ts';
 
 const FLAG = 'load-balancer-pool';
 export const POOL_NEEDS_CONTAINER_NODES = `--${FLAG} requires --runtime containerd or --container-runtime-endpoint, as root`;
 
 /**
- * Returns the options with the pool as it is saved: a CIDR loses the network's own address and its broadcast address.
+ * Returns the pool as it is saved: a CIDR loses the network's own address and its broadcast address.
  * @param networksOf the networks of a host address
  * @throws UsageError
  */
-export function withCheckedPool(
-  options: ClusterOptions,
+export function checkedPool(
+  { options, place, nodes }: Placement,
   networksOf: (address: string) => readonly Cidr[],
-): ClusterOptions {
-  const { place, nodes } = specOf(options);
-  const { loadBalancerPool = '', machine, machines } = options;
-  const listen = machine?.address ?? options.listen;
-  if (loadBalancerPool === '') return { ...options, loadBalancerPool: undefined };
-  if (place.kind !== 'local' || !['containerd', 'host'].includes(nodes.kind))
-    throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
+): string | undefined {
+  const { loadBalancerPool = '', machines } = options;
+  const listen = nodes.identity?.address ?? options.listen;
+  if (loadBalancerPool === '') return undefined;
+  if (!place.isOnHostNetwork || nodes.pods !== 'containers') throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
   if (listen === undefined || listen === ANY_ADDRESS)
     throw new UsageError(`--${FLAG} requires --listen with this host's address on the pool's network`);
   const [network] = networksOf(listen);
@@ -41,7 +38,7 @@ export function withCheckedPool(
     throw new UsageError(`--${FLAG}: no interface that is up has the --listen address ${listen}`);
   const machineAddresses = [listen, ...(machines?.others ?? []).map(({ address }) => address)];
   const ranges = loadBalancerPool.split(',').map((text) => checkRange(text.trim(), network, machineAddresses));
-  return { ...options, loadBalancerPool: ranges.join(',') };
+  return ranges.join(',');
 }
 
 function checkRange(text: string, network: Cidr, machineAddresses: readonly string[]): string {
