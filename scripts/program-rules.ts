@@ -11,7 +11,6 @@ const spawners: Readonly<Record<string, readonly string[]>> = {
     'kubelet/src/runtime/process/',
     'kubelet/src/volume/access/helper-process.ts',
     'naru/src/places/compose/component-service.ts',
-    'naru/src/supervisor/background.ts',
     'naru/src/places/rootless/rootlesskit.ts',
     'naru/src/library/guard.ts',
     'naru/src/supervisor/processes/process-handle.ts',

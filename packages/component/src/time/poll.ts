@@ -36,3 +36,7 @@ export async function until(
 ): Promise<boolean> {
   return await poll(() => condition(), Boolean, { timeoutMs: ms + intervalMs, signal, intervalMs });
 }
+
+/** Waits for `ms`, or until the signal aborts. Never rejects. */
+export const pause = async (ms: number, signal: AbortSignal): Promise<void> =>
+  await delay(ms, undefined, { signal }).catch(() => undefined);

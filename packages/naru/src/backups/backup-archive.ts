@@ -20,6 +20,7 @@ import { RefusedError } from '../base/errors.ts';
 import { asNodeStream, tarEntries } from '../base/tar-entries.ts';
 import { keyFiles, VOLUME_NAME } from '../spec/data-dir-layout.ts';
 import { decodeMachines, encodeMachines, type ListedMachine } from '../spec/machines.ts';
+import { formatJson } from '../state/json-file.ts';
 import { unusableKey, type ClusterKeys } from './cluster-keys.ts';
 
 const VERSION = 1;
@@ -107,7 +108,7 @@ export async function* encodeArchive(
     files: files.map(({ path }) => path),
     machines: machines && encodeMachines(machines),
   };
-  const small = new Map<string, Buffer>([[MANIFEST, Buffer.from(`${JSON.stringify(manifest, undefined, 2)}\n`)]]);
+  const small = new Map<string, Buffer>([[MANIFEST, Buffer.from(formatJson(manifest))]]);
   if (options !== undefined) small.set(OPTIONS, Buffer.from(options));
   for (const [name, text] of keys) small.set(`pki/${name}`, Buffer.from(text));
   for (const [i, { path, data }] of files.entries()) small.set(`files/${copyPathOf(path, i)}`, data);

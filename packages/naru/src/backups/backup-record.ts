@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
+import { formatJson } from '../state/json-file.ts';
 import { relocate } from '../state/options-file.ts';
 
 export interface BackupRecord {
@@ -47,7 +48,7 @@ export async function openBackupRecord(dataDir: string, nowMs: number): Promise<
 
 export async function saveBackupRecord(dataDir: string, record: BackupRecord): Promise<void> {
   const file = fileIn(dataDir);
-  const text = `${JSON.stringify({ ...record, dataDir }, undefined, 2)}\n`;
+  const text = formatJson({ ...record, dataDir });
   await writeDurably(file, text, { mode: 0o600, createDirectory: false }).catch(
     async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOSPC' && error.code !== 'EDQUOT') throw error;

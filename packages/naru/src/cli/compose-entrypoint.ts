@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { isAddon, splitDualStack } from '@naru/api';
 import { parseFlags, UsageError, writeDurably } from '@naru/component';
+import { poll } from '@naru/component/poll';
 import { familiesOf, LOOPBACK, nodeName } from '@naru/embedded/cluster-defaults';
 import type { CommandContext } from '../base/terminal.ts';
 import { containerdImages } from '../host/containerd/containerd-images.ts';
@@ -93,19 +93,17 @@ async function runToken(controlPlane: ControlPlane, { flags: given, context, nar
     cni: controlPlane.options.cni ?? 'bridge',
   });
   const argv = ['token', 'create', ...flags, ...given];
-  const deadline = performance.now() + TOKEN_TIMEOUT_MS;
   let failure: unknown;
-  while (!context.signal.aborted && performance.now() < deadline)
-    try {
-      const lines: string[] = [];
-      await naru(argv, { print: (line) => lines.push(line), remark: () => undefined });
-      await writeDurably(join(dirname(JOIN_FILE), files.composeIpFamily), controlPlane.options.ipFamily ?? 'ipv4');
-      await writeDurably(JOIN_FILE, `${lines.join('\n')}\n`);
-      return 0;
-    } catch (error) {
-      failure = error;
-      await delay(RETRY_MS, undefined, { signal: context.signal }).catch(() => undefined);
-    }
+  const create = async (): Promise<boolean> => {
+    const lines: string[] = [];
+    await naru(argv, { print: (line) => lines.push(line), remark: () => undefined });
+    await writeDurably(join(dirname(JOIN_FILE), files.composeIpFamily), controlPlane.options.ipFamily ?? 'ipv4');
+    await writeDurably(JOIN_FILE, `${lines.join('\n')}\n`);
+    return true;
+  };
+  const attempt = async () => await create().catch((error: unknown) => void (failure = error));
+  const waiting = { timeoutMs: TOKEN_TIMEOUT_MS, intervalMs: RETRY_MS };
+  if (await poll(attempt, (isDone) => isDone === true || context.signal.aborted, waiting)) return 0;
   context.remark(`failed to create a join token: ${String(failure)}; see \`docker compose logs apiserver\``);
   return 1;
 }

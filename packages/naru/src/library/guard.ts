@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { setTimeout as delay } from 'node:timers/promises';
 import { formatNodeGroup, NODE_GROUP_SEPARATOR } from '@naru/api';
 import { bundleOf } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
+import { pause } from '@naru/component/poll';
 import { removeTree, unmountTree } from '@naru/node';
 import type { WorkerOptions } from '@naru/testing/worker';
 import { commandFile, isSource, root } from '../base/installation.ts';
@@ -56,7 +56,7 @@ function followLogs(directory: string, output: Writable): AsyncDisposable {
   const stop = new AbortController();
   const following = (async () => {
     while (!stop.signal.aborted) {
-      await delay(LOG_POLL_MS, undefined, { signal: stop.signal }).catch(() => undefined);
+      await pause(LOG_POLL_MS, stop.signal);
       // The supervisor may not have created the directory yet.
       await copy().catch(() => undefined);
     }

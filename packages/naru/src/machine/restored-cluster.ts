@@ -6,6 +6,7 @@ import { files } from '../spec/data-dir-layout.ts';
 import { defaultOptions } from '../spec/options.ts';
 import { ANY_ADDRESS } from '../spec/ports.ts';
 import { describeFixed } from '../spec/problems.ts';
+import { formatJson } from '../state/json-file.ts';
 import { clusterFileSchema } from '../state/options-file-schema.ts';
 import { describeCluster, placeCluster, savedOptionsOf } from './describe-machine.ts';
 import type { ControlPlane } from './machine.ts';
@@ -15,7 +16,7 @@ import { compactConflict } from './validate-options.ts';
 /** The text of cluster.json in a backup. */
 export function optionsForBackup(controlPlane: ControlPlane): string {
   const saved = { ...savedOptionsOf(controlPlane), machines: undefined, launcher: undefined, imageAdvice: undefined };
-  return `${JSON.stringify(saved, undefined, 2)}\n`;
+  return formatJson(saved);
 }
 
 /** The cluster that took a backup. @param dataDir its data directory, if the options do not name it @throws UsageError */

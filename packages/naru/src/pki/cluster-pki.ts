@@ -18,6 +18,7 @@ import { encodeYaml } from '@naru/component/configuration';
 import { hollowNodesIdentity } from '@naru/embedded/cluster-defaults';
 import { adminKubeconfig, CLUSTER_NAME, kubeconfigOf, uniqueKubeconfig } from '@naru/embedded/kubeconfig';
 import { HOLLOW_NODES } from '../nodes/shared-nodes.ts';
+import { formatJson } from '../state/json-file.ts';
 import { syncAdminContexts, type NamedServer } from './admin-contexts.ts';
 import {
   CERTIFICATE_VALIDITY_MS,
@@ -154,7 +155,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
       ca: ca.pem.cert,
     });
     // The admin's kubeconfig is YAML for readability. The components get JSON, so that they need not load a YAML parser.
-    await writePrivate(path, file === 'admin' ? encodeYaml(config) : `${JSON.stringify(config, undefined, 2)}\n`);
+    await writePrivate(path, file === 'admin' ? encodeYaml(config) : formatJson(config));
     if (isDamaged) onRebuilt(path);
     return { ...pair, server, ca: ca.pem.cert };
   };

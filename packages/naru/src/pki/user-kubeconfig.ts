@@ -2,14 +2,13 @@
 import { constants } from 'node:fs';
 import { appendFile, mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf, type Kubeconfig } from '@naru/component';
 import { decodeText, decodeYaml, editYaml } from '@naru/component/configuration';
+import { until } from '@naru/component/poll';
 import { RefusedError } from '../base/errors.ts';
 
 const LOCK_WAIT_MS = 2000;
-const LOCK_POLL_MS = 20;
 
 const isMapping = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -43,14 +42,12 @@ export async function readUserKubeconfig(
 /** Takes kubectl's lock, which is the file `PATH.lock`. */
 async function lock(path: string): Promise<AsyncDisposable> {
   const file = `${path}.lock`;
-  for (const deadline = performance.now() + LOCK_WAIT_MS; performance.now() < deadline; await delay(LOCK_POLL_MS)) {
-    try {
-      await writeFile(file, '', { flag: 'wx' });
-      return { [Symbol.asyncDispose]: async () => await rm(file, { force: true }) };
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    }
-  }
+  const create = async (): Promise<boolean> =>
+    await writeFile(file, '', { flag: 'wx' }).then(
+      () => true,
+      (error: NodeJS.ErrnoException) => (error.code === 'EEXIST' ? false : Promise.reject(error)),
+    );
+  if (await until(create, LOCK_WAIT_MS)) return { [Symbol.asyncDispose]: async () => await rm(file, { force: true }) };
   throw new Error(`it is locked; if no other program is changing it, delete ${file}`);
 }
 

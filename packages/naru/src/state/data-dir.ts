@@ -3,7 +3,7 @@
  * deletes.
  */
 import { existsSync, type Dirent } from 'node:fs';
-import { chmod, mkdir, open, readdir, readFile, realpath, rm, rmdir, stat } from 'node:fs/promises';
+import { chmod, lstat, mkdir, open, readdir, readFile, realpath, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { isMountPoint, mountsAt, removeTree, unmountBelow } from '@naru/node';
@@ -21,6 +21,7 @@ import {
 } from '../spec/data-dir-layout.ts';
 import { backupSettings } from '../spec/options.ts';
 import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
+import { formatJson } from './json-file.ts';
 import { clusterFileSchema, nodeFileSchema, ownershipFileSchema } from './options-file-schema.ts';
 import { readLastGood, readOptionsFile } from './options-file.ts';
 
@@ -87,7 +88,7 @@ export async function claimDataDir(dataDir: string, kind: DataDirKind): Promise<
   const file = join(dataDir, OWNERSHIP_FILE);
   const ownership: Ownership = { kind, preexisting: found.filter(({ isKept }) => !isKept).map(({ path }) => path) };
   return async () => {
-    if (!isClaimed || !existsSync(file)) await writeDurably(file, `${JSON.stringify(ownership, undefined, 2)}\n`);
+    if (!isClaimed || !existsSync(file)) await writeDurably(file, formatJson(ownership));
     await hideFromGit(dataDir);
   };
 }
@@ -278,4 +279,11 @@ export async function refuseOtherUser(dataDir: string): Promise<void> {
   throw new UsageError(
     `${dataDir} belongs to ${uid === 0 ? 'root: use sudo' : `user ${uid}: run this command as that user`}`,
   );
+}
+
+/** Removes an emptied data directory, unless it is a symbolic link, a mount point or the working directory. @returns the result, in words */
+export async function removeIfUnused(dataDir: string, cwd: string): Promise<string> {
+  const isInUse = (await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd));
+  if (!isInUse) await rmdir(dataDir).catch(() => undefined);
+  return existsSync(dataDir) ? `deleted everything in ${dataDir}; kept the empty directory` : `deleted ${dataDir}`;
 }

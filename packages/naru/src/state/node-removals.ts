@@ -1,9 +1,9 @@
 /** node-removals.json: the nodes that a change of options has dropped, until their Nodes are deleted. */
-import { readFile, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
-import { validate } from '@naru/component/configuration';
 import { files } from '../spec/data-dir-layout.ts';
+import { formatJson, readJsonFile } from './json-file.ts';
 import { nodeRemovalsFileSchema } from './options-file-schema.ts';
 
 /** A Node of this name that has another address, or was created later, is not the dropped one. */
@@ -16,17 +16,11 @@ export interface NodeRemoval {
 }
 
 /** A missing or damaged file removes no node. */
-export async function readNodeRemovals(dataDir: string): Promise<readonly NodeRemoval[]> {
-  const source = join(dataDir, files.nodeRemovals);
-  try {
-    return validate(nodeRemovalsFileSchema, JSON.parse(await readFile(source, 'utf8')), { source }).nodes;
-  } catch {
-    return [];
-  }
-}
+export const readNodeRemovals = async (dataDir: string): Promise<readonly NodeRemoval[]> =>
+  (await readJsonFile(join(dataDir, files.nodeRemovals), nodeRemovalsFileSchema))?.nodes ?? [];
 
 export async function saveNodeRemovals(dataDir: string, nodes: readonly NodeRemoval[]): Promise<void> {
   const path = join(dataDir, files.nodeRemovals);
   if (nodes.length === 0) await rm(path, { force: true });
-  else await writeDurably(path, `${JSON.stringify({ nodes }, undefined, 2)}\n`, { createDirectory: false });
+  else await writeDurably(path, formatJson({ nodes }), { createDirectory: false });
 }

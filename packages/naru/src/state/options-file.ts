@@ -4,6 +4,7 @@ import { chmod, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { shellWord, UsageError, writeDurably } from '@naru/component';
 import { validate, type NamedSchema } from '@naru/component/configuration';
+import { formatJson } from './json-file.ts';
 
 /**
  * The backup copy of an options file, written at each start. Users edit the original, and `down` and `reset` must work even if
@@ -18,7 +19,7 @@ interface Saved {
 
 /** The options may hold credentials. An unchanged file is not written, so that a supervisor can take over on a full disk. */
 export async function writeOptionsFile(path: string, options: Required<Saved>): Promise<void> {
-  const text = `${JSON.stringify(options, undefined, 2)}\n`;
+  const text = formatJson(options);
   for (const each of [path, lastGoodOf(path)])
     if ((await readFile(each, 'utf8').catch(() => undefined)) === text) await chmod(each, 0o600);
     else await writeDurably(each, text, { mode: 0o600 });

@@ -2,7 +2,7 @@
  * Records that the store has been bootstrapped, and performs member replacements. One instance runs per machine, in the
  * supervisor or in the Compose service `naru`.
  */
-import { setTimeout as delay } from 'node:timers/promises';
+import { pause } from '@naru/component/poll';
 import { entryOf, findObstacle, nextStep, type ManagedMember } from './replacement-plan.ts';
 import type { StoreAdmin, StoreState } from './store-admin.ts';
 import { describeCorruption, describeLostQuorum, listNames, type StoreCommands } from './store-advice.ts';
@@ -101,7 +101,7 @@ export class StoreKeeper implements AsyncDisposable {
         () => this.#say('error', undefined),
         (error: Error) => this.#say('error', `failed to reconcile the store's members: ${error.message}`),
       );
-      await delay(this.#isBusy ? BUSY_POLL_MS : IDLE_POLL_MS, undefined, { signal }).catch(() => undefined);
+      await pause(this.#isBusy ? BUSY_POLL_MS : IDLE_POLL_MS, signal);
     }
   }
 

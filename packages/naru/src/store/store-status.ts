@@ -29,6 +29,9 @@ export function leaderOf(members: readonly StoreStatus[]): string | undefined {
   return members.filter(({ leader }) => leader).toSorted((a, b) => b.term - a.term)[0]?.member;
 }
 
+/** How long a command polls so that a leader election in progress can finish. */
+export const ELECTION_WAIT = { timeoutMs: 5000, intervalMs: 200 } as const;
+
 export const quorumOf = (members: number): number => Math.floor(members / 2) + 1;
 
 /** Formats a status as `leader, term 3, revision 812`, followed by any alarms. */

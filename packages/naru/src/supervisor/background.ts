@@ -1,9 +1,7 @@
 /** Starts a supervisor in the background: as a detached process, or through its systemd unit. */
-import { spawn, type ChildProcess } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync } from 'node:fs';
 import { readFile, truncate, writeFile } from 'node:fs/promises';
-import { openLog } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { commandFile } from '../base/installation.ts';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
@@ -12,6 +10,7 @@ import { findUnit, type InstalledUnit } from '../host/systemd/installed-unit.ts'
 import { startCommandOf } from '../state/data-dir.ts';
 import { logFileOf, prepareLogs, SUPERVISOR_LOG } from '../state/log-files.ts';
 import { ControlClient } from './control/control-client.ts';
+import { spawnLogged } from './processes/process-handle.ts';
 import { showProgress, supervisorProgress, type Supervised } from './progress.ts';
 import type { ClusterStatus } from './supervisor.ts';
 
@@ -46,14 +45,8 @@ export async function spawnSupervisor(
 ): Promise<ChildProcess> {
   await prepareLogs(dataDir, [SUPERVISOR_LOG]);
   await truncate(supervisorLog(dataDir)).catch(() => undefined);
-  const log = openLog(supervisorLog(dataDir)) ?? 'ignore';
-  const [program = '', ...rest] = [...launcher, process.execPath, commandFile, ...args];
-  const child = spawn(program, rest, {
-    stdio: ['ignore', log, log],
-    detached: true,
-    env: { ...mallocSettings, ...env },
-  });
-  if (log !== 'ignore') closeSync(log);
+  const command = [...launcher, process.execPath, commandFile, ...args];
+  const child = spawnLogged({ command, env: { ...mallocSettings, ...env }, logFile: supervisorLog(dataDir) });
   child.unref();
   return child;
 }

@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
+import { poll } from '@naru/component/poll';
 import { descriptorsOf, otherProcesses, readProcessFile, readProcessLink } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
 import { killPodProcesses } from '../host/processes/pod-processes.ts';
@@ -56,14 +56,13 @@ function locksDeleted(pid: number, dataDir: string): boolean {
 
 /** @returns whether a command still held the lock of the deleted directory */
 async function waitForLockHolders(dataDir: string): Promise<boolean> {
-  const deadline = performance.now() + STOP_WAIT_MS;
   const holders = otherProcesses().filter(({ pid }) => locksDeleted(pid, dataDir));
-  for (const { pid } of holders)
-    for (; locksDeleted(pid, dataDir); await delay(POLL_MS))
-      if (performance.now() > deadline)
-        throw new RefusedError(
-          `process ${pid} is still stopping the cluster that was deleted from ${dataDir}; retry, or end it with \`kill -9 ${pid}\``,
-        );
+  const findHolder = (): number | undefined => holders.find(({ pid }) => locksDeleted(pid, dataDir))?.pid;
+  const pid = await poll(findHolder, (each) => each === undefined, { timeoutMs: STOP_WAIT_MS, intervalMs: POLL_MS });
+  if (pid !== undefined)
+    throw new RefusedError(
+      `process ${pid} is still stopping the cluster that was deleted from ${dataDir}; retry, or end it with \`kill -9 ${pid}\``,
+    );
   return holders.length > 0;
 }
 

@@ -1,5 +1,5 @@
 /** Replaces the supervisor's code with another version's. The process ID stays, so a terminal or a service manager notices nothing. */
-import { setTimeout as delay } from 'node:timers/promises';
+import { until } from '@naru/component/poll';
 import { runProgram } from '@naru/node';
 import { otherProcesses, readProcessStat } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
@@ -44,11 +44,11 @@ export async function checkSuccessor({ program }: Successor, env: NodeJS.Process
 
 /** Waits a limited time for the commands that this supervisor runs, such as an image import, which an exec would turn into zombies. */
 export async function waitForCommands(dataDir: string): Promise<void> {
-  for (const deadline = performance.now() + COMMANDS_WAIT_MS; performance.now() < deadline;) {
+  const areDone = async (): Promise<boolean> => {
     const supervised = new Set((await findLeftovers(dataDir)).map(({ pid }) => pid));
-    if (!otherProcesses().some(({ pid, parent }) => parent === process.pid && !supervised.has(pid))) return;
-    await delay(COMMANDS_POLL_MS);
-  }
+    return !otherProcesses().some(({ pid, parent }) => parent === process.pid && !supervised.has(pid));
+  };
+  await until(areDone, COMMANDS_WAIT_MS, { intervalMs: COMMANDS_POLL_MS });
 }
 
 /** Does not return. */

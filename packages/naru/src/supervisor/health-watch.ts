@@ -1,5 +1,5 @@
 /** Follows the start of a machine's processes and nodes, and finds out why they are not ready. */
-import { setTimeout as delay } from 'node:timers/promises';
+import { pause } from '@naru/component/poll';
 import { memoryLimitBytes } from '@naru/node/machine-memory';
 import { heartbeatsFromNow, Readiness, type Probe, type StoreGrace } from '../health/readiness.ts';
 import { settingName } from '../spec/extra-config.ts';
@@ -55,7 +55,7 @@ export class HealthWatch {
       await this.readiness.update(this.#processes.statuses());
       // Each poll lists all Nodes.
       const pollMs = Math.max(HEALTH_POLL_MS, this.#isReady ? 0 : this.#nodes.length / 2);
-      await delay(pollMs, undefined, { signal: this.#processes.signal }).catch(() => undefined);
+      await pause(pollMs, this.#processes.signal);
     }
   }
 

@@ -1,5 +1,5 @@
 /** Prints the progress of a start, and the causes if it fails. */
-import { setTimeout as delay } from 'node:timers/promises';
+import { pause } from '@naru/component/poll';
 import { shortList, withCommands, type CommandContext } from '../base/terminal.ts';
 import { faults, warnings, type Finding } from '../health/finding.ts';
 import type { ProcessSpec, Role } from '../spec/process-spec.ts';
@@ -114,7 +114,7 @@ export async function showProgress<T extends Progress>(
     }
     if (now.ready) return { ...now, readySeconds: elapsed };
     if (Number.isFinite(timeoutMs || Infinity) && keepsWaiting === undefined && now.processes.some(isRejected)) break;
-    await delay(PROGRESS_POLL_MS, undefined, { signal }).catch(() => undefined);
+    await pause(PROGRESS_POLL_MS, signal);
   }
   if (signal.aborted) return undefined;
   elapsed = (performance.now() - started) / 1000;

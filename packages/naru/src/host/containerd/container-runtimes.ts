@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { chmod, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { setTimeout as delay } from 'node:timers/promises';
 import { writeDurably } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import { containerdSocket } from '../../spec/host-runtime.ts';
 import { redirectionsOf, type NodeDirectories } from '../../spec/node-directories.ts';
 import type { ClusterOptions, RegistryOptions } from '../../spec/options.ts';
@@ -98,7 +98,7 @@ export class ContainerRuntimes implements AsyncDisposable {
       const done =
         isThere && (await importImages(runDir, Readable.from([archive])).catch(() => undefined)) !== undefined;
       if (done) return;
-      await delay(SOCKET_POLL_MS, undefined, { signal: this.#stop.signal }).catch(() => undefined);
+      await pause(SOCKET_POLL_MS, this.#stop.signal);
     }
   }
 }

@@ -1,9 +1,10 @@
 import { join, relative } from 'node:path';
-import { stringify } from 'smol-toml';
 import { canLoadAppArmorProfiles } from '@naru/node';
 import { redirectionOf } from '@naru/node/host-paths';
+import { stringify } from 'smol-toml';
 import { cniConfDirOf, cniTemplateOf, containerdSocket, pauseImageName } from '../../spec/host-runtime.ts';
 import type { NodeDirectories } from '../../spec/node-directories.ts';
+import { formatJson } from '../../state/json-file.ts';
 
 interface ContainerdOptions extends NodeDirectories {
   /** False if the user's network plugin writes the CNI configuration. */
@@ -102,5 +103,5 @@ export function cniTemplate(
   const portmap = { type: 'portmap', capabilities: { portMappings: true }, snat: true };
   const tuning = { type: 'tuning', sysctl: { 'net.ipv4.ping_group_range': pingGroupRange } };
   const plugins = [bridge, portmap, ...(pingGroupRange === undefined ? [] : [tuning])];
-  return `${JSON.stringify({ cniVersion: '0.3.1', name: 'naru', plugins }, undefined, 2)}\n`;
+  return formatJson({ cniVersion: '0.3.1', name: 'naru', plugins });
 }

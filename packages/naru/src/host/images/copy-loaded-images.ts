@@ -2,6 +2,7 @@
 import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import { nativePlatform } from './built-in-images.ts';
 import type { ImageStore, NodeImage } from './image-store.ts';
 
@@ -64,7 +65,7 @@ export function copyLoadedImages(
   };
   const done = copyAll().catch(() => undefined);
   return {
-    settled: async () => await Promise.race([done, delay(WAIT_MS, undefined, { signal }).catch(() => undefined)]),
+    settled: async () => await Promise.race([done, pause(WAIT_MS, signal)]),
     [Symbol.dispose]: () => stop.abort(),
   };
 }

@@ -2,8 +2,8 @@
 import { realpathSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { writeDurably } from '@naru/component';
+import { until } from '@naru/component/poll';
 import {
   otherProcesses,
   readProcessFile,
@@ -145,7 +145,6 @@ export async function killLeftovers(path: string): Promise<string[]> {
 /** @returns the names of the killed processes */
 export async function killAndWait(records: readonly ProcessRecord[]): Promise<string[]> {
   const left = records.filter(({ pid }) => sendSignal(pid, 'SIGKILL'));
-  for (const each of left)
-    for (let waited = 0; waited < KILL_TIMEOUT_MS && isRunning(each); waited += KILL_POLL_MS) await delay(KILL_POLL_MS);
+  await until(() => !left.some(isRunning), KILL_TIMEOUT_MS, { intervalMs: KILL_POLL_MS });
   return left.map(({ name }) => name);
 }

@@ -1,6 +1,7 @@
 /** Runs the decision of `spec/agreement.ts` for one machine, and keeps its record and its report. */
 import { addAbortListener } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
+import { pause } from '@naru/component/poll';
 import type { EncryptionKeys } from '@naru/embedded/stored-data';
 import { MustNotServeError } from '../../base/errors.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
@@ -138,7 +139,7 @@ export class MachineAgreement {
       const verdict = await this.#checkUntil(signal);
       if (verdict !== undefined) onVerdict(verdict);
       const pauseMs = verdict?.action === 'wait' ? BUSY_POLL_MS : POLL_MS;
-      await delay(pauseMs, undefined, { signal }).catch(() => undefined);
+      await pause(pauseMs, signal);
     }
     await this.#saving;
   }

@@ -3,10 +3,10 @@
  * retires those that are no longer needed, and tells the local processes where the other machines are.
  */
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { RestClient } from '@naru/client';
 import { writeDurably } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import { acceptsConnections } from '../../health/health-probe.ts';
 import { reconfigure } from '../../machine/describe-machine.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
@@ -122,7 +122,7 @@ export class MachineFollower implements AsyncDisposable {
           succeededAt = Infinity;
         }
       }
-      await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
+      await pause(POLL_MS, signal);
     }
   }
 

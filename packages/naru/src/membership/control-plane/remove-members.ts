@@ -1,6 +1,6 @@
 /** Removes machines and store members from the control plane. */
-import { setTimeout as delay } from 'node:timers/promises';
 import { UsageError } from '@naru/component';
+import { poll } from '@naru/component/poll';
 import type { Member } from '@naru/etcd';
 import { RefusedError } from '../../base/errors.ts';
 import type { ListedMachine } from '../../spec/machines.ts';
@@ -8,12 +8,11 @@ import { remoteMembers } from '../../spec/store-members.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
 import { listNames } from '../../store/store-advice.ts';
+import { ELECTION_WAIT } from '../../store/store-status.ts';
 import type { MachineRegistry } from './machine-registry.ts';
 import { findRemovalObstacle, without } from './plan.ts';
 
 const POLL_MS = 250;
-/** How long to retry the safety check, so that a leader election in progress can finish. */
-const ELECTION_WAIT_MS = 5000;
 
 interface RemovalOptions {
   readonly registry: MachineRegistry;
@@ -52,14 +51,15 @@ function entriesOf(names: readonly string[], machines: readonly ListedMachine[],
 
 /** Waits briefly until the removal is safe. @returns the IDs to remove */
 async function safeIds(names: readonly string[], admin: StoreAdmin, registry: MachineRegistry): Promise<bigint[]> {
-  for (const deadline = performance.now() + ELECTION_WAIT_MS; ; await delay(POLL_MS)) {
+  const check = async () => {
     const state = await admin.state();
     const entries = state.members === undefined ? [] : entriesOf(names, (await registry.read()) ?? [], state.members);
     const ids = entries.map(({ id }) => id);
-    const obstacle = findRemovalObstacle(ids, state);
-    if (obstacle === undefined) return ids;
-    if (performance.now() > deadline) throw new RefusedError(`cannot remove ${listNames(names)}: ${obstacle}`);
-  }
+    return { ids, obstacle: findRemovalObstacle(ids, state) };
+  };
+  const { ids, obstacle } = await poll(check, (each) => each.obstacle === undefined, ELECTION_WAIT);
+  if (obstacle !== undefined) throw new RefusedError(`cannot remove ${listNames(names)}: ${obstacle}`);
+  return ids;
 }
 
 /**
@@ -84,16 +84,16 @@ export async function removeMembers(
   });
   if (admin === undefined) return gone;
   let problem = 'the store has no quorum';
-  for (const deadline = performance.now() + timeoutMs; ; await delay(POLL_MS)) {
+  const step = async (): Promise<readonly bigint[]> => {
     const state = await admin.state();
     const pending = state.members?.filter(({ id }) => ids.includes(id));
-    if (pending?.length === 0) return gone;
-    if (performance.now() > deadline || signal.aborted) {
-      const rest = (pending?.map(({ id }) => id) ?? ids).map((id) => id.toString(16)).join(' ');
-      throw new RefusedError(`the removal has not finished (${problem}); to finish it: naru member remove ${rest}`);
-    }
     // The store rejects a change until its voters have been connected for five seconds, so errors are retried.
-    for (const entry of pending ?? [])
+    for (const entry of signal.aborted ? [] : (pending ?? []))
       await removeFromStore(admin, state, entry).catch((error: Error) => (problem = error.message));
-  }
+    return pending?.map(({ id }) => id) ?? ids;
+  };
+  const left = await poll(step, ({ length }) => length === 0 || signal.aborted, { timeoutMs, intervalMs: POLL_MS });
+  if (left.length === 0) return gone;
+  const rest = left.map((id) => id.toString(16)).join(' ');
+  throw new RefusedError(`the removal has not finished (${problem}); to finish it: naru member remove ${rest}`);
 }

@@ -1,5 +1,5 @@
 /** Reports the control plane's machines, and how many of them may fail. */
-import { setTimeout as delay } from 'node:timers/promises';
+import { until } from '@naru/component/poll';
 import { faults, notes, warnings, type Finding } from '../../health/finding.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
@@ -56,19 +56,21 @@ const POLL_MS = 500;
  * the quorum. @returns a description of the control plane's fault tolerance
  */
 export async function awaitMembership(dataDir: string, signal: AbortSignal): Promise<readonly Finding[]> {
-  for (const deadline = performance.now() + TIMEOUT_MS; ; await delay(POLL_MS)) {
+  const isSettled = async (): Promise<boolean> => {
     const controlPlane = await savedCluster(dataDir);
     await using probe = await HealthProbe.open(controlPlane);
-    const state = controlPlane.etcd === undefined ? await probe.store.state() : undefined;
+    if (controlPlane.etcd !== undefined || signal.aborted) return true;
+    const { members } = await probe.store.state();
     // A machine that has abandoned its join has no member.
     const others = (controlPlane.options.machines?.others ?? []).filter((machine) =>
-      remoteMembers(machine).some((each) => entryOf(each, state?.members) !== undefined),
+      remoteMembers(machine).some((each) => entryOf(each, members) !== undefined),
     );
-    const isSettled =
-      state === undefined ||
-      (!others.some((machine) => hasSurplus(machine, others.length)) &&
-        state.members?.every((entry) => controlPlane.allMembers.some((each) => entryOf(each, [entry]))) === true);
-    if (isSettled || signal.aborted || performance.now() > deadline)
-      return await describeSurvival(controlPlane, probe, { state });
-  }
+    const areListed = members?.every((entry) => controlPlane.allMembers.some((each) => entryOf(each, [entry])));
+    return areListed === true && !others.some((machine) => hasSurplus(machine, others.length));
+  };
+  await until(isSettled, TIMEOUT_MS, { intervalMs: POLL_MS });
+  const controlPlane = await savedCluster(dataDir);
+  await using probe = await HealthProbe.open(controlPlane);
+  const state = controlPlane.etcd === undefined ? await probe.store.state() : undefined;
+  return await describeSurvival(controlPlane, probe, { state });
 }

@@ -18,6 +18,7 @@ import { removeTree } from '@naru/node';
 import { readPem } from '../../pki/pem-files.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { identityFiles } from '../../spec/join-options.ts';
+import { formatJson } from '../../state/json-file.ts';
 import { CREDENTIALS, decodeSettings, INFO, NETWORK, PROXY_TOKEN, type ClusterSettings } from './cluster-objects.ts';
 
 interface JoinRequest {
@@ -54,7 +55,7 @@ export async function fetchSettings(client: RestClient): Promise<ClusterSettings
 }
 
 const kubeconfigOf = (server: string, ca: string, token: string): string =>
-  `${JSON.stringify(newKubeconfig({ cluster: 'naru', user: 'node' }, { server, tls: { ca }, token }), undefined, 2)}\n`;
+  formatJson(newKubeconfig({ cluster: 'naru', user: 'node' }, { server, tls: { ca }, token }));
 
 /**
  * Writes the CA and the kubeconfigs for the kubelet and kube-proxy. The kubelet then requests new certificates, because those of an

@@ -1,7 +1,7 @@
 /** Tells an API server that is away from one that refuses a request, and waits for it. */
-import { setTimeout as delay } from 'node:timers/promises';
 import { configMaps, isStatusError } from '@naru/api';
 import { RestClient } from '@naru/client';
+import { pause } from '@naru/component/poll';
 import { RefusedError } from '../../base/errors.ts';
 import { INFO } from './cluster-objects.ts';
 
@@ -42,7 +42,7 @@ export async function awaitServer(
       print(`waiting for ${server}: ${outage} (${waited})`);
       reportedMs = waitedMs;
     }
-    await delay(RETRY_PAUSE_MS, undefined, { signal }).catch(() => undefined);
+    await pause(RETRY_PAUSE_MS, signal);
   }
   throw new RefusedError(`interrupted while waiting for ${server}`);
 }

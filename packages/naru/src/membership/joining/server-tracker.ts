@@ -1,8 +1,8 @@
 /** A joined node's knowledge of the API servers: which ones exist, and whether any answers. */
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { configMaps } from '@naru/api';
 import { readServerList, writeDurably, type Logger } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import { files } from '../../spec/data-dir-layout.ts';
 import { decodeMachines, MACHINES } from '../../spec/machines.ts';
 import type { NodeClient } from './node-client.ts';
@@ -69,7 +69,7 @@ export class ServerTracker implements AsyncDisposable {
         (error: unknown) => this.#onError(error),
       );
       const pauseMs = client === undefined ? CREDENTIALS_POLL_MS : pollIntervalMs;
-      await delay(pauseMs, undefined, { signal }).catch(() => undefined);
+      await pause(pauseMs, signal);
     }
   }
 

@@ -1,7 +1,7 @@
 /** Files through which Compose services coordinate. The engine may start services in any order, so each waits for its files. */
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { setTimeout as delay } from 'node:timers/promises';
+import { until } from '@naru/component/poll';
 import type { CommandContext } from '../../base/terminal.ts';
 
 /** Holds the `naru join` command that the `token` service writes for the nodes. */
@@ -11,20 +11,18 @@ export const HEALTH_FILE = '/run/health-check';
 /** Holds the dashboard's URL and token. It is in no volume, so only the front service's container can read it. */
 export const DASHBOARD_FILE = '/run/dashboard-url';
 const POLL_MS = 50;
-const REPORT_AFTER_POLLS = 200;
+const REPORT_AFTER_MS = 10_000;
 
 /** @returns false if the signal aborted first */
 export async function waitForFiles(
   paths: readonly string[],
   { signal, print }: Pick<CommandContext, 'signal' | 'print'>,
 ): Promise<boolean> {
-  for (let polls = 0; !signal.aborted; polls++) {
-    const missing = paths.filter((each) => !existsSync(each));
-    if (missing.length === 0) return true;
-    if (polls === REPORT_AFTER_POLLS) print(`waiting for ${missing.join(', ')}`);
-    await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
-  }
-  return false;
+  const missing = (): readonly string[] => paths.filter((each) => !existsSync(each));
+  const isOver = (): boolean => signal.aborted || missing().length === 0;
+  if (!(await until(isOver, REPORT_AFTER_MS, { intervalMs: POLL_MS }))) print(`waiting for ${missing().join(', ')}`);
+  await until(isOver, Infinity, { intervalMs: POLL_MS });
+  return !signal.aborted;
 }
 
 /** Declares the container's health check: this plain HTTP URL must respond with `status`. */

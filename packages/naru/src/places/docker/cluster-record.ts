@@ -1,13 +1,14 @@
 /** The data directory of a cluster in Docker. It holds only docker.json and copies of the admin's credentials. */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { lstat, readdir, readFile, realpath, rm, rmdir } from 'node:fs/promises';
+import { readdir, readFile, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { validate } from '@naru/component/configuration';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { AddressRanges } from '../../spec/options.ts';
-import { removeGitignore } from '../../state/data-dir.ts';
+import { removeGitignore, removeIfUnused } from '../../state/data-dir.ts';
+import { formatJson } from '../../state/json-file.ts';
 import { dockerFileSchema } from '../../state/options-file-schema.ts';
 
 const RECORD_FILE = 'docker.json';
@@ -54,7 +55,7 @@ export async function readRecord(dataDir: string): Promise<ClusterRecord> {
 }
 
 export async function saveRecord(dataDir: string, record: ClusterRecord): Promise<void> {
-  await writeDurably(join(dataDir, RECORD_FILE), `${JSON.stringify(record, undefined, 2)}\n`);
+  await writeDurably(join(dataDir, RECORD_FILE), formatJson(record));
 }
 
 /** A record for a new cluster; it is not saved yet. @throws UsageError if the directory is in use, or has files in the way */
@@ -87,7 +88,5 @@ export async function removeRecord(dataDir: string, cwd: string): Promise<string
   await removeGitignore(dataDir);
   await rm(join(dataDir, RECORD_FILE), { force: true });
   if ((await readdir(dataDir)).length > 0) return `deleted naru's files in ${dataDir}; kept the others`;
-  const isInUse = (await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd));
-  if (!isInUse) await rmdir(dataDir).catch(() => undefined);
-  return existsSync(dataDir) ? `deleted everything in ${dataDir}; kept the empty directory` : `deleted ${dataDir}`;
+  return await removeIfUnused(dataDir, cwd);
 }

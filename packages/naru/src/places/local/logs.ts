@@ -1,6 +1,6 @@
 import { open, stat, type FileHandle } from 'node:fs/promises';
-import { setTimeout as delay } from 'node:timers/promises';
 import { UsageError } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import type { CommandContext } from '../../base/terminal.ts';
 import { logFileOf } from '../../state/log-files.ts';
 
@@ -36,7 +36,7 @@ export async function logs(
   let offset = await printFrom(file, 0, context.print);
   if (!follows) return;
   while (!context.signal.aborted) {
-    await delay(FOLLOW_POLL_MS, undefined, { signal: context.signal }).catch(() => undefined);
+    await pause(FOLLOW_POLL_MS, context.signal);
     // The supervisor truncates a log that grew too long.
     if ((await stat(path)).size < offset) offset = 0;
     offset = await printFrom(file, offset, context.print);

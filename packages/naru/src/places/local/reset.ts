@@ -1,4 +1,3 @@
-import { lstat, realpath, rmdir } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { shellWord, UsageError } from '@naru/component';
 import { listBackups } from '../../backups/rotate-backups.ts';
@@ -8,7 +7,14 @@ import { findUnit } from '../../host/systemd/installed-unit.ts';
 import type { Machine } from '../../machine/machine.ts';
 import { lastGoodMachine } from '../../machine/saved-machine.ts';
 import { backupSettings, type BackupOptions } from '../../spec/options.ts';
-import { emptyDataDir, hasKeptVolumes, readOwnership, removeGitignore, type Remains } from '../../state/data-dir.ts';
+import {
+  emptyDataDir,
+  hasKeptVolumes,
+  readOwnership,
+  removeGitignore,
+  removeIfUnused,
+  type Remains,
+} from '../../state/data-dir.ts';
 import { diskVolumesOf, volumesIn } from '../../state/volume-directories.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
 import { endDeletedCluster } from '../../supervisor/deleted-data-dir.ts';
@@ -21,15 +27,6 @@ import { leaveControlPlane } from './leave-control-plane.ts';
 
 const LISTED_MAX = 20;
 const POD_GRACE_MS = 2000;
-
-/** Removes the empty data directory, unless it is a symbolic link, a mount point or the working directory. */
-async function removeIfUnused(dataDir: string, cwd: string): Promise<boolean> {
-  if ((await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd))) return false;
-  return await rmdir(dataDir).then(
-    () => true,
-    () => false,
-  );
-}
 
 /** Without its data, a unit is skipped at boot, so a failure to remove it does not fail the reset. */
 async function removeUnit({ dataDir, env, print, remark }: CommandContext): Promise<void> {
@@ -71,8 +68,7 @@ async function finish(
     for (const path of left.slice(0, LISTED_MAX)) print(`  ${path}`);
     if (left.length > LISTED_MAX) print(`  and ${left.length - LISTED_MAX} more`);
   } else if (others.length + volumes.length > 0) print(`deleted the cluster in ${dataDir}`);
-  else if (await removeIfUnused(dataDir, context.cwd)) print(`deleted ${dataDir}`);
-  else print(`deleted everything in ${dataDir}; kept the empty directory`);
+  else print(await removeIfUnused(dataDir, context.cwd));
   for (const { dir, names } of kept)
     print(
       `kept the backups in ${dir}; they contain the cluster's keys and Secrets. To restore the latest:\n` +

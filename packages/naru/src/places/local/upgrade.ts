@@ -1,5 +1,4 @@
 import { statSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
 import { poll, until } from '@naru/component/poll';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import { commandFile } from '../../base/installation.ts';
@@ -17,6 +16,7 @@ import { kindOf, startCommandOf } from '../../state/data-dir.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
 import { storeMembersOf } from '../../store/cluster-access.ts';
 import { blockersOfRestart, type Voter } from '../../store/replacement-plan.ts';
+import { ELECTION_WAIT } from '../../store/store-status.ts';
 import { spawnSupervisor } from '../../supervisor/background.ts';
 import { checkComponentFlags } from '../../supervisor/check-config.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
@@ -43,8 +43,6 @@ const POLL_MS = 100;
 const START_REQUEST_MS = 10_000;
 /** A week, which is within the range of timers. */
 const TIMEOUT_MS_MAX = 7 * 24 * 3_600_000;
-/** Longer than an election, during which members have no leader. */
-const QUORUM_WAIT_MS = 5000;
 
 interface Upgrade {
   readonly dataDir: string;
@@ -85,7 +83,7 @@ async function requireQuorum(
     }));
     return names.map((name) => ({ name, down: blockersOfRestart(name, voters) })).find(({ down }) => down.length > 0);
   };
-  const blocked = await poll(findBlocked, (each) => !each, { timeoutMs: QUORUM_WAIT_MS, intervalMs: 5 * POLL_MS });
+  const blocked = await poll(findBlocked, (each) => !each, ELECTION_WAIT);
   if (blocked === undefined) return;
   const { name, down } = blocked;
   throw new RefusedError(
@@ -126,16 +124,16 @@ async function replaceSupervisor(upgrade: Upgrade, before: ClusterStatus | undef
     pid = before.supervisorPid;
   }
   const log = `see its terminal or \`${unit?.journalCommand ?? commandLine('logs supervisor', context)}\``;
-  for (const deadline = performance.now() + timeoutMs; performance.now() < deadline; await delay(POLL_MS)) {
+  const findSuccessor = async (): Promise<ClusterStatus | undefined> => {
     const status = await client.status().catch(() => undefined);
-    if (status !== undefined && status.startedAt !== before?.startedAt) {
-      await unit?.refresh();
-      return status;
-    }
-    if (pid !== undefined && (await processStartTime(pid)) === undefined)
-      throw stopped(upgrade, `the new supervisor exited, so the processes run unsupervised; ${log}`);
-  }
-  throw stopped(upgrade, `the new supervisor did not answer in time; ${log}`);
+    if (status !== undefined && status.startedAt !== before?.startedAt) return status;
+    if (pid === undefined || (await processStartTime(pid)) !== undefined) return undefined;
+    throw stopped(upgrade, `the new supervisor exited, so the processes run unsupervised; ${log}`);
+  };
+  const status = await poll(findSuccessor, Boolean, { timeoutMs, intervalMs: POLL_MS });
+  if (status === undefined) throw stopped(upgrade, `the new supervisor did not answer in time; ${log}`);
+  await unit?.refresh();
+  return status;
 }
 
 function stopped({ context }: Upgrade, reason: string, left: readonly ProcessStatus[] = []): RefusedError {

@@ -1,6 +1,7 @@
 /** `naru member list`, `replace` and `remove`. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { UsageError } from '@naru/component';
+import { poll } from '@naru/component/poll';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import { formatTable, type CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
@@ -13,12 +14,10 @@ import { entryOf, findObstacle } from '../../store/replacement-plan.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
 import { listNames, storeCommands, type StoreCommands } from '../../store/store-advice.ts';
 import { StoreRecord } from '../../store/store-record.ts';
-import { describeStatus } from '../../store/store-status.ts';
+import { describeStatus, ELECTION_WAIT } from '../../store/store-status.ts';
 import type { MemberRequest } from '../backend.ts';
 
 const POLL_MS = 200;
-/** How long to retry the safety checks, so that a leader election in progress can finish. */
-const ELECTION_WAIT_MS = 5000;
 /** The store's own reconfiguration check delays a membership change by five seconds, so only longer waits are reported. */
 const REPORT_AFTER_MS = 10_000;
 
@@ -62,17 +61,12 @@ async function safeState(
   admin: StoreAdmin,
   commands: StoreCommands,
 ): Promise<StoreState> {
-  for (const deadline = performance.now() + ELECTION_WAIT_MS; ; await delay(POLL_MS)) {
-    const state = await admin.state();
-    const obstacle = findObstacle(names, members, state);
-    if (obstacle === undefined) return state;
-    if (performance.now() < deadline) continue;
-    const advice =
-      state.members === undefined
-        ? `. If the other members cannot be started, stop the cluster and rebuild the store:\n  ${commands.recover}`
-        : '';
-    throw new RefusedError(`cannot replace ${listNames(names)}: ${obstacle}${advice}`);
-  }
+  const isSafe = (each: StoreState): boolean => findObstacle(names, members, each) === undefined;
+  const state = await poll(async () => await admin.state(), isSafe, ELECTION_WAIT);
+  const obstacle = findObstacle(names, members, state);
+  if (obstacle === undefined) return state;
+  const advice = `. If the other members cannot be started, stop the cluster and rebuild the store:\n  ${commands.recover}`;
+  throw new RefusedError(`cannot replace ${listNames(names)}: ${obstacle}${state.members === undefined ? advice : ''}`);
 }
 
 /**
@@ -152,7 +146,7 @@ export async function manageMembers(
   }
   const waiting = { print: context.print, signal: context.signal, timeoutMs };
   await waitForReplacements(names, record, waiting);
-  for (const member of controlPlane.remoteMembers?.filter(({ name }) => names.includes(name)) ?? [])
+  for (const member of controlPlane.remoteMembers.filter(({ name }) => names.includes(name)))
     await replaceRemotely(member, controlPlane, probe.store, waiting);
   context.print(`replaced ${listNames(names)}`);
   return 0;

@@ -19,6 +19,7 @@ import {
 import { damagedCredentials } from '../../pki/pem-files.ts';
 import { readUserKubeconfig, updateUserKubeconfig } from '../../pki/user-kubeconfig.ts';
 import { files } from '../../spec/data-dir-layout.ts';
+import { formatJson } from '../../state/json-file.ts';
 import type { KubeconfigRequest } from '../backend.ts';
 
 interface Merge {
@@ -45,7 +46,7 @@ async function recordMerge(merge: Merge): Promise<void> {
   const others = (await readMerges(merge.dataDir)).filter(
     (each) => !isDeepStrictEqual({ ...each, paths: merge.paths }, merge),
   );
-  await writeDurably(join(merge.dataDir, files.merges), `${JSON.stringify([...others, merge], undefined, 2)}\n`);
+  await writeDurably(join(merge.dataDir, files.merges), formatJson([...others, merge]));
 }
 
 async function readEntries(source: string | undefined, dataDir: string): Promise<Required<Kubeconfig>> {

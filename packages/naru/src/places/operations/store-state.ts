@@ -15,11 +15,7 @@ import {
   describeSilence,
   storeCommands,
 } from '../../store/store-advice.ts';
-import { describeStatus, leaderOf, quorumOf, type StoreStatus } from '../../store/store-status.ts';
-
-/** How long to wait for a leader election in progress. */
-const ELECTION_WAIT_MS = 5000;
-const POLL_MS = 200;
+import { describeStatus, ELECTION_WAIT, leaderOf, quorumOf, type StoreStatus } from '../../store/store-status.ts';
 
 export function storeColumn(members: readonly StoreStatus[], name: string): string {
   const member = members.find((each) => each.member === name);
@@ -54,7 +50,7 @@ export function storeAdvice(
 export async function printLeader(controlPlane: ControlPlane, { print }: CommandContext): Promise<void> {
   await using probe = await HealthProbe.open(controlPlane);
   const findLeader = async () => leaderOf(await probe.storeStatus());
-  const leader = await poll(findLeader, Boolean, { timeoutMs: ELECTION_WAIT_MS, intervalMs: POLL_MS });
+  const leader = await poll(findLeader, Boolean, ELECTION_WAIT);
   if (leader === undefined) throw new RefusedError('the store has no leader; check its members with `naru status`');
   print(leader);
 }

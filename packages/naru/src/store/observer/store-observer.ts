@@ -1,5 +1,5 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { cachedLookup } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import type { StoreListener } from '@naru/dashboard';
 import { storeMembersOf, watchCredentials, type ClusterEndpoints } from '../cluster-access.ts';
 import type { MemberEndpoint } from '../store-admin.ts';
@@ -156,7 +156,7 @@ export class StoreObserver implements AsyncDisposable {
   }
 
   async #pause(ms: number): Promise<void> {
-    await delay(ms, undefined, { signal: this.#wake.signal }).catch(() => undefined);
+    await pause(ms, this.#wake.signal);
   }
 
   #endPauses(): void {

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
+import { until } from '@naru/component/poll';
 import type { OomKills } from '@naru/node/machine-memory';
 import { RefusedError } from '../../base/errors.ts';
 import type { Prepare } from '../../host/processes/component-command.ts';
@@ -216,14 +217,15 @@ export class ManagedProcess {
     timeoutMs,
   }: Pick<Replacement, 'isReady' | 'timeoutMs'>): Promise<string | undefined> {
     const { signal } = this.#retry;
-    for (const deadline = performance.now() + timeoutMs; performance.now() < deadline; await delay(READY_POLL_MS)) {
+    let failure: string | undefined;
+    const isOver = async (): Promise<boolean> => {
       const { pid } = this;
-      if (pid !== undefined && (await isReady(pid)) && this.pid === pid) {
-        this.markRunning();
-        return undefined;
-      }
-      if (signal.aborted || this.#state === 'exited') return this.#exit ?? this.#state;
-    }
+      if (pid !== undefined && (await isReady(pid)) && this.pid === pid) this.markRunning();
+      else if (signal.aborted || this.#state === 'exited') failure = this.#exit ?? this.#state;
+      else return false;
+      return true;
+    };
+    if (await until(isOver, timeoutMs, { intervalMs: READY_POLL_MS })) return failure;
     return this.#state === 'waiting' ? `it ${this.#reason}` : 'timed out';
   }
 
@@ -249,13 +251,13 @@ export class ManagedProcess {
     this.#setOther(successor);
     let failure: string | undefined;
     void successor.exited.then((exit) => (failure ??= exit));
-    for (const deadline = performance.now() + timeoutMs; ; await delay(READY_POLL_MS)) {
+    const isOver = async (): Promise<boolean> => {
       const ready = successor.pid !== undefined && (await isReady(successor.pid));
       if (this.#child !== former) failure ??= 'the old process exited';
       if (this.#state === 'stopped' || this.#state === 'killed') failure ??= this.#state;
-      if (!ready && performance.now() > deadline) failure ??= 'timed out';
-      if (ready || failure !== undefined) break;
-    }
+      return ready || failure !== undefined;
+    };
+    if (!(await until(isOver, timeoutMs, { intervalMs: READY_POLL_MS }))) failure ??= 'timed out';
     const result = failure;
     const leaving = result === undefined ? former : successor;
     if (result === undefined) this.#follow(successor, 'running');

@@ -26,7 +26,7 @@ export interface SpawnOptions {
   /** The program and its arguments. */
   readonly command: readonly string[];
   readonly env: NodeJS.ProcessEnv;
-  readonly cwd: string;
+  readonly cwd?: string;
   readonly logFile: string;
   readonly hasIpc?: boolean;
 }

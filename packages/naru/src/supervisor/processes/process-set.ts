@@ -1,7 +1,7 @@
 /** The processes of a supervisor, with their logs and the process table. */
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf, type Logger } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import { OomKills } from '@naru/node/machine-memory';
 import { processCommand, type ComponentCommand, type Prepare } from '../../host/processes/component-command.ts';
 import { processStartTime, writeProcessTable, type ProcessRecord } from '../../host/processes/process-table.ts';
@@ -142,7 +142,7 @@ export class ProcessSet {
     while (!this.signal.aborted) {
       for (const name of this.#logNames) await boundLog(this.logFile(name));
       if (this.#hasTableWriteFailed) this.#recordProcesses();
-      await delay(FILE_CHECK_MS, undefined, { signal: this.signal }).catch(() => undefined);
+      await pause(FILE_CHECK_MS, this.signal);
     }
   }
 

@@ -1,7 +1,7 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { keyOf, type Addon, type Stored } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import type { ControlPlane } from '../../../machine/machine.ts';
 import { adminClient } from '../../../membership/admin-client.ts';
 import { disabledAddonsOf } from '../../../spec/addons.ts';
@@ -44,14 +44,14 @@ export async function removeDisabledAddons(
   const client = cleanup.use(await adminClient(options.dataDir, server));
   const stop = new AbortController();
   const { signal } = stop;
-  const pause = async (ms: number): Promise<void> => await delay(ms, undefined, { signal }).catch(() => undefined);
+
   const removals = Promise.all(
     addons.map(async (addon) => {
       for (let isFirst = true; !signal.aborted; isFirst = false) {
         const [failure] = await removeAddon(client, addon, signal);
         if (failure === undefined || signal.aborted) return;
         if (isFirst) print(`warning: failed to remove the disabled add-on ${addon}, retrying: ${failure}`);
-        await pause(RETRY_MS);
+        await pause(RETRY_MS, signal);
       }
     }),
   );
@@ -59,6 +59,6 @@ export async function removeDisabledAddons(
     stop.abort();
     await removals;
   });
-  await Promise.race([removals, pause(WAIT_MS)]);
+  await Promise.race([removals, pause(WAIT_MS, signal)]);
   return cleanup;
 }

@@ -1,7 +1,7 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { Node, Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import { shortList } from '../../../base/terminal.ts';
 import type { ControlPlane } from '../../../machine/machine.ts';
 import { adminClient } from '../../../membership/admin-client.ts';
@@ -68,7 +68,7 @@ export class NodeRemover implements AsyncDisposable {
   }
 
   async #pause(ms: number): Promise<void> {
-    await delay(ms, undefined, { signal: this.#stop.signal }).catch(() => undefined);
+    await pause(ms, this.#stop.signal);
   }
 
   #printRemoved(): void {
