@@ -1,7 +1,7 @@
 import t from '@naru/testkit/tap';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster } from '@naru/naru';
-import { refusedWorkloads } from '../src/supervisor/services/nodes/refused-workloads.ts';
+import { refusedWorkloads } from '../src/nodes/process/refused-workloads.ts';
 import { describeCompose } from '../src/places/compose/compose-cluster.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 

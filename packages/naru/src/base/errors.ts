@@ -41,3 +41,9 @@ export function describeFailure(error: unknown): string {
   const isUnreachable = syscall === 'connect' || CONNECTION_LOST.test(code);
   return isUnreachable ? `the cluster did not respond (${error.message}); see \`naru status\`` : error.message;
 }
+
+/** The error for commands that only read credentials. `naru up` regenerates the file, or explains why it cannot. */
+export function damagedCredentials(path: string, cause?: unknown): RefusedError {
+  const remedy = 'Restart the cluster to repair it: `naru down` and `naru up`, or `docker compose restart pki`.';
+  return new RefusedError(`${path} is missing or damaged\n${remedy}`, { cause });
+}

@@ -1,16 +1,15 @@
 import { messageOf, type FlagTable } from '@naru/component';
-import { allowPortCommand, findProxy, lowestBindablePort, nativeProxies } from '@naru/node';
+import { findProxy, nativeProxies } from '@naru/node';
 import { invocation, unsupportedSystem } from '../base/installation.ts';
 import { describeFirewalls } from '../host/network/other-firewalls.ts';
 import { chooseRanges, describeOverlaps } from '../host/network/route-overlaps.ts';
 import { missingRequirements, NOT_LINUX } from '../host/requirements.ts';
 import { describeCluster, reconfigure } from '../machine/describe-machine.ts';
-import { needsRootForDns } from '../nodes/process/process-nodes.ts';
+import { processNotes } from '../nodes/process/process-nodes.ts';
 import { missingForDocker } from '../places/docker/requirements.ts';
 import { missingForLimits } from '../places/rootless/delegated-cgroup.ts';
 import { containerNetwork } from '../spec/container-network.ts';
 import { defaultOptions } from '../spec/options.ts';
-import { DNS_PORT } from '../spec/ports.ts';
 import { command, type Call } from './command.ts';
 
 const runtimes = ['process', 'hollow', 'containerd', 'docker'] as const;
@@ -27,16 +26,6 @@ interface Diagnosis {
   readonly missing: readonly string[];
   /** Limits of a runtime that works. */
   readonly notes: readonly string[];
-}
-
-function processNotes(): readonly string[] {
-  const lowest = lowestBindablePort();
-  return [
-    'pods are host processes; images such as nginx do not run',
-    ...(needsRootForDns(lowest)
-      ? [`Service ports below ${lowest} refuse connections: ${allowPortCommand(DNS_PORT)}`]
-      : []),
-  ];
 }
 
 /** How a new cluster would fit the host's routes and firewall. Without root, it depends on neither. */

@@ -2,11 +2,12 @@
 import type { NodeGroup } from '@naru/api';
 import type { CommandContext, HostContext } from '../base/terminal.ts';
 import type { NodeRoutes } from '../host/network/route-overlaps.ts';
+import type { Place } from '../places/place.ts';
 import type { ClusterNetwork } from '../spec/container-network.ts';
 import type { HostRuntime } from '../spec/host-runtime.ts';
 import type { ClusterOptions } from '../spec/options.ts';
 import type { Problem } from '../spec/problems.ts';
-import type { Flags, Role } from '../spec/process-spec.ts';
+import type { Flags, ProcessSpec, Role } from '../spec/process-spec.ts';
 import type { NodeHost } from './node-host.ts';
 import type { RuntimeSettings } from './node-processes.ts';
 
@@ -84,6 +85,15 @@ export interface ClusterNodes extends Nodes {
   readonly problems: readonly Problem[];
   /** Set if the nodes cannot run or pull images: what the user can do about it. A command comes last, so that it is easy to copy. */
   readonly adviseOnImages?: ((context: AdviceContext) => string) | undefined;
+  /** A warning if the cluster has workloads that these nodes refuse to run. */
+  readonly warnOfWorkloads?: (cluster: RunningCluster, context: CommandContext) => Promise<string | undefined>;
+}
+
+export interface RunningCluster {
+  readonly options: ClusterOptions;
+  readonly place: Place;
+  readonly processes: readonly ProcessSpec[];
+  readonly server: string;
 }
 
 export type AdviceContext = Pick<CommandContext, 'dataDir' | 'cwd' | 'env'>;

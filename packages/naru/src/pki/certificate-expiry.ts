@@ -3,7 +3,8 @@ import { X509Certificate } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { readKubeconfig } from '@naru/component';
-import { damagedCredentials, parses } from './pem-files.ts';
+import { damagedCredentials } from '../base/errors.ts';
+import { parses } from './pem-files.ts';
 
 /** Whether the certificate was issued by a clock that was ahead of this one. */
 export const isFromFuture = (cert: string, nowMs: number): boolean =>

@@ -63,9 +63,3 @@ export async function convertKey(path: string, key: string): Promise<string> {
   if (after !== before) await writePrivate(path, after);
   return converted;
 }
-
-/** The error for commands that only read credentials. `naru up` regenerates the file, or explains why it cannot. */
-export function damagedCredentials(path: string, cause?: unknown): RefusedError {
-  const remedy = 'Restart the cluster to repair it: `naru down` and `naru up`, or `docker compose restart pki`.';
-  return new RefusedError(`${path} is missing or damaged\n${remedy}`, { cause });
-}

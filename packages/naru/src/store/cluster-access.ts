@@ -11,9 +11,9 @@ import {
   type TlsFiles,
   type TlsMaterial,
 } from '@naru/component';
-import { NotRunningError, RefusedError } from '../base/errors.ts';
+import { damagedCredentials, NotRunningError, RefusedError } from '../base/errors.ts';
 import { storeTlsFiles } from '../machine/control-plane-processes.ts';
-import { damagedCredentials, parses } from '../pki/pem-files.ts';
+import { parses } from '../pki/pem-files.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import type { ClusterOptions, EtcdOptions } from '../spec/options.ts';
 import type { MemberEndpoint } from '../store/store-admin.ts';

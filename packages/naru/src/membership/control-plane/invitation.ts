@@ -6,9 +6,9 @@ import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:
 import { readFile } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { UsageError } from '@naru/component';
-import { RefusedError } from '../../base/errors.ts';
+import { damagedCredentials, RefusedError } from '../../base/errors.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
-import { damagedCredentials, readPem } from '../../pki/pem-files.ts';
+import { readPem } from '../../pki/pem-files.ts';
 import { keyFiles } from '../../spec/data-dir-layout.ts';
 import {
   isForControlPlane,

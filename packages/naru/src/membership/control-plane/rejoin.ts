@@ -6,9 +6,9 @@ import type { CommandContext } from '../../base/terminal.ts';
 import { addressesOf } from '../../host/host-addresses.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { ANY_ADDRESS } from '../../spec/ports.ts';
+import { adminClient } from '../../state/admin-client.ts';
 import { forgetMachines } from '../../state/machine-list-file.ts';
 import { setAside } from '../../store/member-launch.ts';
-import { adminClient } from '../admin-client.ts';
 import { savedRefusal } from './machine-agreement.ts';
 import { MachineRegistry } from './machine-registry.ts';
 

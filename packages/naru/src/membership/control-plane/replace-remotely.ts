@@ -3,9 +3,9 @@ import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
+import { adminClient } from '../../state/admin-client.ts';
 import { entryOf, type ManagedMember } from '../../store/replacement-plan.ts';
 import type { StoreAdmin } from '../../store/store-admin.ts';
-import { adminClient } from '../admin-client.ts';
 import { MachineRegistry } from './machine-registry.ts';
 import { withReplacement } from './plan.ts';
 

@@ -1,6 +1,6 @@
 /** Nodes whose pods are processes of the host. */
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { allowPortCommand } from '@naru/node';
+import { allowPortCommand, lowestBindablePort } from '@naru/node';
 import { isDisabled } from '../../spec/addons.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { DNS_PORT, portOffsets } from '../../spec/ports.ts';
@@ -8,9 +8,21 @@ import { blockOf, loopbackNodeAddress, loopbackNodes, userspaceProxyFlags } from
 import { imageAdviceFlag } from '../node-processes.ts';
 import type { ClusterNodes } from '../nodes.ts';
 import { SEPARATE_NODES_MAX } from '../shared-nodes.ts';
+import { refusedWorkloadsWarning } from './refused-workloads.ts';
 
 /** DNS has the lowest port among the built-in Services. */
-export const needsRootForDns = (lowestPort: number): boolean => lowestPort > DNS_PORT;
+const needsRootForDns = (lowestPort: number): boolean => lowestPort > DNS_PORT;
+
+/** Their limits on this host, for `naru doctor`. */
+export function processNotes(): readonly string[] {
+  const lowest = lowestBindablePort();
+  return [
+    'pods are host processes; images such as nginx do not run',
+    ...(needsRootForDns(lowest)
+      ? [`Service ports below ${lowest} refuse connections: ${allowPortCommand(DNS_PORT)}`]
+      : []),
+  ];
+}
 
 function notice({ hostImages, imageAdvice }: ClusterOptions, lowestPort: number): readonly string[] {
   const ofLowPorts = [
@@ -53,6 +65,7 @@ export function processNodes(
         `--ip-family ${ipFamily}: process nodes need many loopback addresses, and IPv6 has only one; use --runtime containerd, docker or hollow, or --container-runtime-endpoint`,
       ...common.problems,
     ],
+    warnOfWorkloads: refusedWorkloadsWarning,
     notice: (lowestPort) => notice(options, lowestPort),
   };
 }

@@ -1,9 +1,9 @@
 import type { CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
 import { lastGoodCluster } from '../../machine/saved-machine.ts';
-import { adminClient } from '../../membership/admin-client.ts';
 import { MachineRegistry } from '../../membership/control-plane/machine-registry.ts';
 import { removeMembers } from '../../membership/control-plane/remove-members.ts';
+import { adminClient } from '../../state/admin-client.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
 
 const TIMEOUT_MS = 20_000;

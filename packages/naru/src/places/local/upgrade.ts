@@ -21,7 +21,6 @@ import { spawnSupervisor } from '../../supervisor/background.ts';
 import { checkComponentFlags } from '../../supervisor/check-config.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
 import type { ProcessStatus } from '../../supervisor/processes/managed-process.ts';
-import { refusedWorkloadsWarning } from '../../supervisor/services/nodes/refused-workloads.ts';
 import type { ClusterStatus } from '../../supervisor/supervisor.ts';
 
 /** The order of Kubernetes' version skew policy: no component is newer than the API servers. */
@@ -248,7 +247,7 @@ export async function upgradeMachine(
   await using probe = controlPlane && (await HealthProbe.open(controlPlane));
   const warning = controlPlane && probe && (await memoryWarning(controlPlane, probe));
   if (warning !== undefined) context.print(warning);
-  const refused = controlPlane && (await refusedWorkloadsWarning(controlPlane, context));
+  const refused = await controlPlane?.nodes.warnOfWorkloads?.(controlPlane, context);
   if (refused !== undefined) context.print(`${refused}\nContainers that are already running continue until they exit.`);
   return 0;
 }

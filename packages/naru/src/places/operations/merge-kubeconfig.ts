@@ -5,7 +5,7 @@ import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf, UsageError, writeDurably, type Kubeconfig } from '@naru/component';
 import { CLUSTER_NAME, uniqueKubeconfig } from '@naru/embedded/kubeconfig';
-import { NotRunningError } from '../../base/errors.ts';
+import { damagedCredentials, NotRunningError } from '../../base/errors.ts';
 import { pathWord } from '../../base/shell.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { readIdentity } from '../../pki/cluster-pki.ts';
@@ -16,7 +16,6 @@ import {
   withEntries,
   withoutEntries,
 } from '../../pki/kubeconfig-entries.ts';
-import { damagedCredentials } from '../../pki/pem-files.ts';
 import { readUserKubeconfig, updateUserKubeconfig } from '../../pki/user-kubeconfig.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { formatJson } from '../../state/json-file.ts';

@@ -4,12 +4,12 @@ import { formatTime, parseTime, secrets, secretTypes, type Secret } from '@naru/
 import type { RestClient } from '@naru/client';
 import { newKubeconfig, UsageError } from '@naru/component';
 import { until } from '@naru/component/poll';
+import { damagedCredentials } from '../../base/errors.ts';
 import { formatTable, type CommandContext, type HostContext } from '../../base/terminal.ts';
 import { addressesOf, missingIpv6 } from '../../host/host-addresses.ts';
 import { reconfigure } from '../../machine/describe-machine.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { saveMachine } from '../../machine/saved-machine.ts';
-import { adminClient } from '../../membership/admin-client.ts';
 import { newCertificateKey } from '../../membership/control-plane/invitation.ts';
 import { invitationObjects, openControlPlane } from '../../membership/control-plane/open-control-plane.ts';
 import {
@@ -22,7 +22,8 @@ import {
   type ManagedObject,
 } from '../../membership/joining/cluster-objects.ts';
 import { caCertHash } from '../../membership/joining/discovery.ts';
-import { damagedCredentials, parses, readPem } from '../../pki/pem-files.ts';
+import { parses, readPem } from '../../pki/pem-files.ts';
+import { adminClient } from '../../state/admin-client.ts';
 import type { TokenRequest } from '../backend.ts';
 
 const NODE_TTL_MS = 86_400_000;

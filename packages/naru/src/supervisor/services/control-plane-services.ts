@@ -31,7 +31,6 @@ import { supervisedProcesses } from './dashboard/supervised-processes.ts';
 import type { MachineServices, Patience, ReadyServices, SupervisedStore } from './machine-services.ts';
 import { monitoredControlPlane } from './monitoring/monitored-machine.ts';
 import { NodeRemover } from './nodes/node-remover.ts';
-import { refusedWorkloadsWarning } from './nodes/refused-workloads.ts';
 
 export function controlPlanePatience(controlPlane: ControlPlane, context: CommandContext): Patience {
   if ((controlPlane.options.machines?.others.length ?? 0) === 0)
@@ -51,7 +50,10 @@ export async function startWarnings(
   probe: HealthProbe,
   context: CommandContext,
 ): Promise<string[]> {
-  const found = [await memoryWarning(controlPlane, probe), await refusedWorkloadsWarning(controlPlane, context)];
+  const found = [
+    await memoryWarning(controlPlane, probe),
+    await controlPlane.nodes.warnOfWorkloads?.(controlPlane, context),
+  ];
   return found.filter((each) => each !== undefined);
 }
 

@@ -4,7 +4,7 @@ import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { localRegistry } from '../../../host/registries/registry-hosts.ts';
 import type { ControlPlane } from '../../../machine/machine.ts';
-import { adminClient } from '../../../membership/admin-client.ts';
+import { adminClient } from '../../../state/admin-client.ts';
 import { ownedBy } from './addon-objects.ts';
 
 const name = 'local-registry-hosting';

@@ -3,8 +3,8 @@ import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { pause } from '@naru/component/poll';
 import type { ControlPlane } from '../../../machine/machine.ts';
-import { adminClient } from '../../../membership/admin-client.ts';
 import { disabledAddonsOf } from '../../../spec/addons.ts';
+import { adminClient } from '../../../state/admin-client.ts';
 import { objectsOf, type AddonObjects } from './addon-objects.ts';
 
 /** The longest time by which the removal delays a start. A webhook whose pod is still starting can hold it up. */
@@ -44,7 +44,6 @@ export async function removeDisabledAddons(
   const client = cleanup.use(await adminClient(options.dataDir, server));
   const stop = new AbortController();
   const { signal } = stop;
-
   const removals = Promise.all(
     addons.map(async (addon) => {
       for (let isFirst = true; !signal.aborted; isFirst = false) {

@@ -1,8 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { loadKubeconfig, RestClient } from '@naru/client';
-import { NotRunningError } from '../base/errors.ts';
-import { damagedCredentials } from '../pki/pem-files.ts';
+import { damagedCredentials, NotRunningError } from '../base/errors.ts';
 import { files } from '../spec/data-dir-layout.ts';
 
 const TIMEOUT_MS = 10_000;

@@ -17,10 +17,10 @@ import {
 import type { Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { HOST_IMAGE, refusedField } from '@naru/embedded/host-images';
-import { commandLine, type CommandContext } from '../../../base/terminal.ts';
-import type { ControlPlane } from '../../../machine/machine.ts';
-import { adminClient } from '../../../membership/admin-client.ts';
-import { flagValue } from '../../../spec/process-spec.ts';
+import { commandLine, type CommandContext } from '../../base/terminal.ts';
+import { flagValue } from '../../spec/process-spec.ts';
+import { adminClient } from '../../state/admin-client.ts';
+import type { RunningCluster } from '../nodes.ts';
 
 type WithMetadata = Pick<KubeObject, 'metadata'>;
 
@@ -72,13 +72,13 @@ export async function refusedWorkloads(client: Client, hostImages: readonly stri
   return Array.from(images, ([name, own]) => `${name} (${[...own].join(', ')})`).toSorted();
 }
 
-/** Undefined if the cluster has no process nodes, or no such workload. */
+/** Undefined if the cluster has no nodes, or no such workload. */
 export async function refusedWorkloadsWarning(
-  { nodes, place, processes, options, server }: ControlPlane,
+  { place, processes, options, server }: RunningCluster,
   context: CommandContext,
 ): Promise<string | undefined> {
   const kubelet = processes.find(({ role }) => role === 'kubelet');
-  if (nodes.pods !== 'processes' || kubelet === undefined) return undefined;
+  if (kubelet === undefined) return undefined;
   try {
     await using client = await adminClient(options.dataDir, server);
     const lines = await refusedWorkloads(client, flagValue(kubelet.args, 'host-images')?.split(',') ?? []);
