@@ -2,6 +2,7 @@
  * Schema queries for field ownership (structured-merge-diff's schema): which values are atomic or granular, and how list elements
  * are keyed.
  */
+import { getOrInsert } from '../get-or-insert.ts';
 import { isJsonNumber } from '../int64.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
 import type { FieldSchema, FieldType } from '../schema.ts';
@@ -202,12 +203,9 @@ const nullFields = new Map<string, readonly string[]>();
 /** The fields of a struct that Go serializes as null when they are unset, such as `lastProbeTime`. A null has a manager too. */
 export function nullFieldsOf(type: Typed): readonly string[] {
   if (type?.type !== 'ref') return [];
-  let names = nullFields.get(type.ref);
-  if (names === undefined) {
-    names = Object.entries(schemaOf(type.ref)?.fields ?? {})
+  return getOrInsert(nullFields, type.ref, () =>
+    Object.entries(schemaOf(type.ref)?.fields ?? {})
       .filter(([, field]) => field.zero === 'written' && zeroValueOf(field) === undefined)
-      .map(([name]) => name);
-    nullFields.set(type.ref, names);
-  }
-  return names;
+      .map(([name]) => name),
+  );
 }

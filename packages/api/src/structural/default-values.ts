@@ -1,4 +1,5 @@
 /** Defaulting by a structural schema (k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting). */
+import { getOrInsert } from '../get-or-insert.ts';
 import { cloneJson, isJsonObject, setOwn } from '../json.ts';
 import { dropMalformedEmbeddedMetadata } from './embedded-resources.ts';
 import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.ts';
@@ -38,12 +39,9 @@ const defaultedProperties = new WeakMap<JsonSchema, readonly (readonly [string, 
 
 /** Cached, so that each item of a list does not cost a pass over all properties of its schema. */
 function defaultedPropertiesOf(schema: JsonSchema): readonly (readonly [string, JsonSchema])[] {
-  let known = defaultedProperties.get(schema);
-  if (known === undefined) {
-    known = Object.entries(schema.properties ?? {}).filter(([, property]) => property.default !== undefined);
-    defaultedProperties.set(schema, known);
-  }
-  return known;
+  return getOrInsert(defaultedProperties, schema, () =>
+    Object.entries(schema.properties ?? {}).filter(([, property]) => property.default !== undefined),
+  );
 }
 
 function defaultOf(schema: JsonSchema): unknown {

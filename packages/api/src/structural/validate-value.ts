@@ -2,6 +2,7 @@
  * Validation by the schema of a custom resource; errors and their wording are upstream's
  * (k8s.io/kube-openapi/pkg/validation, k8s.io/apiextensions-apiserver/pkg/apiserver/validation).
  */
+import { getOrInsert } from '../get-or-insert.ts';
 import { isJsonNumber, LargeInteger } from '../int64.ts';
 import {
   fieldInvalid,
@@ -65,8 +66,7 @@ const enums = new WeakMap<readonly unknown[], { readonly keys: ReadonlySet<strin
 
 function enumErrors(value: unknown, { enum: values }: JsonSchema, path: string): FieldError[] {
   if (values === undefined) return [];
-  let known = enums.get(values);
-  if (known === undefined) enums.set(values, (known = { keys: new Set(values.map(jsonKey)) }));
+  const known = getOrInsert(enums, values, () => ({ keys: new Set(values.map(jsonKey)) }));
   if (known.keys.has(jsonKey(value))) return [];
   known.error ??= fieldNotSupported(
     '',

@@ -1,4 +1,5 @@
 import { TLSSocket } from 'node:tls';
+import { getOrInsert } from '@naru/api';
 import {
   credentialIdOf,
   type CertificateAuthority,
@@ -31,12 +32,10 @@ export class X509Authenticator implements Authenticator {
   authenticate({ socket }: HttpRequest): Promise<UserInfo | undefined> {
     const client = this.#trustedOf(socket);
     if (client === undefined) return Promise.resolve(undefined);
-    let known = this.#users.get(client);
-    if (known === undefined) {
+    const known = getOrInsert(this.#users, client, () => {
       const user = userOfSubject(client);
-      known = { user: user && { ...user, extra: credentialIdOf(client) } };
-      this.#users.set(client, known);
-    }
+      return { user: user && { ...user, extra: credentialIdOf(client) } };
+    });
     return Promise.resolve(known.user);
   }
 

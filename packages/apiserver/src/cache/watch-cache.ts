@@ -5,7 +5,7 @@
  * An unreadable value is neither served nor treated as deleted. Lists and watches that cover its key fail until it is deleted or
  * overwritten. `get` and `lastReadable` keep its last readable version for the server's own use, as an informer would.
  */
-import { newExpired, parseJson, type Stored, type UnstructuredObject } from '@naru/api';
+import { getOrInsert, newExpired, parseJson, type Stored, type UnstructuredObject } from '@naru/api';
 import sortedBtree from 'sorted-btree';
 import { CorruptObjectError, newStorageReadError } from '../storage/corrupt-object.ts';
 import { readObject, spliceRevision } from '../storage/object-codec.ts';
@@ -195,12 +195,7 @@ export class WatchCache {
    * Returns the parsed object, memoized while it stays cached, for kinds that the server reads often. Do not mutate the result.
    */
   parsed(object: CachedObject): Stored<UnstructuredObject> {
-    let parsed = this.#parsed.get(object);
-    if (parsed === undefined) {
-      parsed = parseBytes(object);
-      this.#parsed.set(object, parsed);
-    }
-    return parsed;
+    return getOrInsert(this.#parsed, object, () => parseBytes(object));
   }
 
   /** Replaces the contents with the store's state at `revision`. */

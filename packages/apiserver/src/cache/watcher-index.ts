@@ -1,4 +1,4 @@
-import type { StatusError } from '@naru/api';
+import { getOrInsert, type StatusError } from '@naru/api';
 import type { CacheEvent } from './cache-event.ts';
 import type { CacheWatcher } from './cache-watcher.ts';
 import { FrameJoiner } from './frame-joiner.ts';
@@ -38,8 +38,7 @@ export class WatcherIndex {
   /** Adds a watcher and returns a function that removes it. */
   add(watcher: CacheWatcher, scope: WatchScope): () => void {
     const key = this.#bucketKey(scope);
-    let bucket = this.#buckets.get(key);
-    if (bucket === undefined) this.#buckets.set(key, (bucket = new Set()));
+    const bucket = getOrInsert(this.#buckets, key, () => new Set());
     bucket.add(watcher);
     this.#scopes.set(watcher, scope);
     return () => {

@@ -8,6 +8,7 @@
 import { createHash } from 'node:crypto';
 import {
   BoundedMap,
+  getOrInsert,
   type FlowSchema,
   flowSchemas,
   type KubeObject,
@@ -129,8 +130,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     const distinguisher = distinguisherValue(compiled, user, info);
     const hand = queuing === undefined ? onlyHand : handOf(level, schemaName, distinguisher);
     const ticket = newTicket(estimateSeats(info, query, this.#options.sizeOf, seatsMax), hand);
-    let stats = level.flowStats.get(schemaName);
-    if (stats === undefined) level.flowStats.set(schemaName, (stats = new FlowStats(levelName, schemaName)));
+    const stats = getOrInsert(level.flowStats, schemaName, () => new FlowStats(levelName, schemaName));
     const refusal = level.queues.enqueue(ticket, this.#options.clock.monotonic());
     if (refusal !== undefined) throw reject(stats, refusal);
     const tracked: TrackedRequest = {
@@ -323,15 +323,11 @@ function queuingOf({ spec }: PriorityLevelConfiguration): Queuing | undefined {
 }
 
 function handOf(level: Level, schema: string, distinguisher: string): readonly number[] {
-  let hands = level.hands.get(schema);
-  if (hands === undefined) level.hands.set(schema, (hands = new BoundedMap(FLOWS_MAX)));
-  let hand = hands.get(distinguisher);
-  if (hand === undefined) {
+  const hands = getOrInsert(level.hands, schema, () => new BoundedMap(FLOWS_MAX));
+  return getOrInsert(hands, distinguisher, () => {
     const hash = createHash('sha256').update(`${schema}\0${distinguisher}`).digest().readBigUInt64LE(0);
-    hand = level.queuing === undefined ? onlyHand : dealHand(hash, level.queuing.queues, level.queuing.handSize);
-    hands.set(distinguisher, hand);
-  }
-  return hand;
+    return level.queuing === undefined ? onlyHand : dealHand(hash, level.queuing.queues, level.queuing.handSize);
+  });
 }
 
 function levelStatsOf({ config, limits, queues, smoothedDemand, highDemand }: Level): LevelStats {

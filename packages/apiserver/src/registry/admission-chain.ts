@@ -1,4 +1,4 @@
-import type { Resource } from '@naru/api';
+import { getOrInsert, type Resource } from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './admission.ts';
 
@@ -15,15 +15,11 @@ export class AdmissionChain {
   }
 
   #pluginsFor({ operation, resource, subresource }: AdmissionAttributes): readonly AdmissionPlugin[] {
-    let byRequest = this.#handling.get(resource);
-    if (byRequest === undefined) this.#handling.set(resource, (byRequest = new Map()));
+    const byRequest = getOrInsert(this.#handling, resource, () => new Map());
     const key = operation + subresource;
-    let plugins = byRequest.get(key);
-    if (plugins === undefined) {
-      plugins = this.#plugins.filter((plugin) => plugin.handles(operation, resource, subresource));
-      byRequest.set(key, plugins);
-    }
-    return plugins;
+    return getOrInsert(byRequest, key, () =>
+      this.#plugins.filter((plugin) => plugin.handles(operation, resource, subresource)),
+    );
   }
 
   async admit(attributes: AdmissionAttributes): Promise<void> {

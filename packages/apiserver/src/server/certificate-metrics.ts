@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { getOrInsert } from '@naru/api';
 import { PlainHistogram, realTime, registerPlainHistograms, type Clock, type Registry } from '@naru/component';
 
 /** Upstream's buckets, from 0 to 360 days. */
@@ -19,12 +20,10 @@ export class CertificateMetrics {
 
   observe(socket: Socket, clock: Clock): void {
     if (!(socket instanceof TLSSocket)) return;
-    let notAfterMs = this.#notAfterMs.get(socket);
-    if (notAfterMs === undefined) {
+    const notAfterMs = getOrInsert(this.#notAfterMs, socket, () => {
       // getPeerX509Certificate would consume the intermediate CAs, which an authenticator may not have read yet.
-      notAfterMs = Date.parse(socket.getPeerCertificate()?.valid_to ?? '');
-      this.#notAfterMs.set(socket, notAfterMs);
-    }
+      return Date.parse(socket.getPeerCertificate()?.valid_to ?? '');
+    });
     if (!Number.isNaN(notAfterMs)) this.#remaining.observe((notAfterMs - realTime(clock).now()) / 1000);
   }
 }

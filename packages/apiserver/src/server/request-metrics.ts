@@ -1,4 +1,4 @@
-import { patchTypes } from '@naru/api';
+import { getOrInsert, patchTypes } from '@naru/api';
 import { PlainHistogram, registerPlainHistograms, registerPlainValues, type Registry } from '@naru/component';
 import type { RequestInfo } from '../request/request-info.ts';
 
@@ -67,11 +67,10 @@ export class RequestSeries {
     // An extension API server counts its own requests, and its failures must not use up this server's error budget.
     if (component === 'aggregator') return;
     const key = dryRun ? 'All' : '';
-    let total = this.totals.get(key);
-    if (total === undefined) {
-      total = { byCode: new Map(), durations: new PlainHistogram(durationBuckets) };
-      this.totals.set(key, total);
-    }
+    const total = getOrInsert(this.totals, key, () => ({
+      byCode: new Map(),
+      durations: new PlainHistogram(durationBuckets),
+    }));
     total.byCode.set(code, (total.byCode.get(code) ?? 0) + 1);
     if (longRunning) return;
     total.durations.observe(seconds);

@@ -1,3 +1,4 @@
+import { getOrInsert } from '@naru/api';
 import {
   branchOf,
   inRange,
@@ -56,15 +57,12 @@ export class KvModel implements Model<KvState, KvInput, KvOutput> {
   }
 
   key(state: KvState): string {
-    let text = this.#keys.get(state);
-    if (text === undefined) {
+    return getOrInsert(this.#keys, state, () => {
       const keys = Array.from(state.keys, ([key, { value, createRevision, modRevision, version, lease }]) =>
         JSON.stringify([key, value, createRevision, modRevision, version, lease]),
       );
-      text = `${state.revision}|${keys.toSorted().join('')}|${[...state.leases].toSorted().join()}`;
-      this.#keys.set(state, text);
-    }
-    return text;
+      return `${state.revision}|${keys.toSorted().join('')}|${[...state.leases].toSorted().join()}`;
+    });
   }
 
   step(state: KvState, input: KvInput, output: KvOutput | undefined): KvState | undefined {

@@ -1,5 +1,5 @@
 /** Caches compiled policies with their bindings, and recompiles them when any policy or binding changes. */
-import type { KubeObject, Model, Resource, Stored } from '@naru/api';
+import { getOrInsert, type KubeObject, type Model, type Resource, type Stored } from '@naru/api';
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
 import type { ConfigurationObjects } from '../static-manifests.ts';
 import { compileConditions, conditionVariables, type CompiledCondition } from '../../webhook/match-conditions.ts';
@@ -92,14 +92,8 @@ export class PolicySource<Spec extends PolicySpec> {
   ): CompiledPolicy<Spec> {
     const environment = celEnvironment([...conditionVariables, 'variables']);
     const programs = new Map<string, Program>();
-    const program = (expression: string): Program => {
-      let made = programs.get(expression);
-      if (made === undefined) {
-        made = tryCompile(() => compileCel(environment, this.#rewrite(expression)));
-        programs.set(expression, made);
-      }
-      return made;
-    };
+    const program = (expression: string): Program =>
+      getOrInsert(programs, expression, () => tryCompile(() => compileCel(environment, this.#rewrite(expression))));
     return {
       name,
       spec,

@@ -7,6 +7,7 @@ import {
   apiGroupListDocument,
   apiResourceListDocument,
   apiVersionsDocument,
+  getOrInsert,
   isBuiltIn,
   type JsonObject,
   openApiV2Document,
@@ -101,12 +102,10 @@ export class ApiDocuments {
   serveAggregated(path: string, request: HttpRequest, response: HttpResponse): boolean {
     const at = path.replace(/\/$/u, '');
     if ((at !== '/api' && at !== '/apis') || !wantsAggregated(request)) return false;
-    let document = this.#aggregated.get(at);
-    if (document === undefined) {
+    const document = getOrInsert(this.#aggregated, at, () => {
       const own = aggregatedDiscoveryDocument(this.#all(), at);
-      document = encodeJson(at === '/api' ? own : mergeAggregated(own, this.#options.remotes()));
-      this.#aggregated.set(at, document);
-    }
+      return encodeJson(at === '/api' ? own : mergeAggregated(own, this.#options.remotes()));
+    });
     response.setHeader('cache-control', 'public');
     if (beginResponse(request, response, document, aggregatedMediaType)) response.end(document.bytes);
     return true;

@@ -1,5 +1,5 @@
 /** Content negotiation by the Accept header. */
-import { BoundedMap, newStatusError } from '@naru/api';
+import { BoundedMap, getOrInsert, newStatusError } from '@naru/api';
 import { protobufType } from './object-body.ts';
 
 /** A response format. `as` selects the object itself, or meta.k8s.io's Table or PartialObjectMetadata(List). */
@@ -30,12 +30,7 @@ export class Negotiator {
   choose(accept: string | undefined): MediaType {
     if (accept === undefined || accept === '' || accept === '*/*' || accept === 'application/json')
       return defaultMediaType;
-    let chosen = this.#cache.get(accept);
-    if (chosen === undefined) {
-      chosen = parseAccept(accept);
-      this.#cache.set(accept, chosen);
-    }
-    return chosen;
+    return getOrInsert(this.#cache, accept, () => parseAccept(accept));
   }
 
   /**

@@ -1,5 +1,5 @@
 /** Converts cached objects to another version through a conversion webhook. */
-import type { Stored, UnstructuredObject } from '@naru/api';
+import { getOrInsert, type Stored, type UnstructuredObject } from '@naru/api';
 import { CacheEvent } from '../../cache/cache-event.ts';
 import { newCachedObject, type CachedObject, type SelectableFields } from '../../cache/cached-object.ts';
 import { parseCached } from './table.ts';
@@ -50,9 +50,7 @@ export class ObjectConverter {
 
   /** Converts a watch event. All watches of this version share the result. */
   async event(event: CacheEvent): Promise<CacheEvent> {
-    let converted = this.#events.get(event);
-    if (converted === undefined) this.#events.set(event, (converted = this.#newEvent(event)));
-    return await converted;
+    return await getOrInsert(this.#events, event, async () => await this.#newEvent(event));
   }
 
   async #newEvent({ type, object, previous }: CacheEvent): Promise<CacheEvent> {
