@@ -48,6 +48,7 @@ import { builtInVersions, type KindVersions } from './kind-versions.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { withoutOldErrors } from './old-errors.ts';
 import type { RequestContext } from '../request/request-context.ts';
+import { copyFields } from './strategies/copy-fields.ts';
 import { keepAllButStatus, resetFieldsOf } from './strategies/reset-fields.ts';
 import type { StorageHooks, Transition } from './storage-hooks.ts';
 import type { StorageVersion } from './storage-version.ts';
@@ -555,10 +556,7 @@ export class GenericRegistry {
   #prepareMainUpdate(object: UnstructuredObject, old: UnstructuredObject, context: UpdateContext): void {
     const { strategy } = this;
     if (strategy.prepareForUpdate !== undefined) strategy.prepareForUpdate(object, old, strategyContext(context));
-    else if (this.#hasStatus) {
-      if (old['status'] === undefined) delete object['status'];
-      else object['status'] = old['status'];
-    }
+    else if (this.#hasStatus) copyFields(object, old, 'status');
     this.hooks.prepare?.(object, old);
     this.#bumpGeneration(object, old, context);
   }

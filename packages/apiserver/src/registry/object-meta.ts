@@ -9,6 +9,7 @@ import {
   type Resource,
   type UnstructuredObject,
 } from '@naru/api';
+import { copyFields } from './strategies/copy-fields.ts';
 
 const immutable = (field: string, value: unknown): FieldError => fieldInvalid(field, value, 'field is immutable');
 
@@ -86,18 +87,12 @@ export function fillObjectMeta(meta: ObjectMeta, filled: { readonly uid: string;
 /** Copies server-managed ObjectMeta fields from the stored object on update. `uid` and `namespace` are copied only if omitted. */
 export function keepObjectMeta(meta: ObjectMeta, old: ObjectMeta): void {
   delete meta.selfLink;
-  if (meta.uid === undefined || meta.uid === '') copy(meta, old, 'uid');
-  if (meta.namespace === undefined || meta.namespace === '') copy(meta, old, 'namespace');
-  copy(meta, old, 'creationTimestamp');
-  copy(meta, old, 'generation');
+  if (meta.uid === undefined || meta.uid === '') copyFields(meta, old, 'uid');
+  if (meta.namespace === undefined || meta.namespace === '') copyFields(meta, old, 'namespace');
+  copyFields(meta, old, 'creationTimestamp', 'generation');
   // Only a delete request can start or shorten a deletion. Validation refuses an update that tries.
-  if (old.deletionTimestamp !== undefined) copy(meta, old, 'deletionTimestamp');
-  if (meta.deletionGracePeriodSeconds === undefined) copy(meta, old, 'deletionGracePeriodSeconds');
-}
-
-function copy(meta: ObjectMeta, old: ObjectMeta, field: keyof ObjectMeta): void {
-  if (old[field] === undefined) delete meta[field];
-  else Object.assign(meta, { [field]: old[field] });
+  if (old.deletionTimestamp !== undefined) copyFields(meta, old, 'deletionTimestamp');
+  if (meta.deletionGracePeriodSeconds === undefined) copyFields(meta, old, 'deletionGracePeriodSeconds');
 }
 
 /** A deep copy of an object, except that it shares the field sets of managedFields. They are large, and never modified. */

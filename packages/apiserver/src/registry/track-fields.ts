@@ -2,6 +2,7 @@
 import { formatTime, isStatusError, trackUpdate, type UnstructuredObject } from '@naru/api';
 import { runWithConversion, type KindVersions } from './kind-versions.ts';
 import type { RequestContext } from '../request/request-context.ts';
+import { copyFields } from './strategies/copy-fields.ts';
 
 interface TrackedWrite {
   /** Undefined for a create. */
@@ -22,10 +23,8 @@ export async function trackFields(
 ): Promise<void> {
   // Copy the metadata, because the new object may share it with the old one.
   object.metadata = { ...object.metadata };
-  if (fieldManager === undefined) {
-    if (old?.metadata.managedFields === undefined) delete object.metadata.managedFields;
-    else object.metadata.managedFields = old.metadata.managedFields;
-  } else if (!fieldManager.applies) {
+  if (fieldManager === undefined) copyFields(object.metadata, old?.metadata ?? {}, 'managedFields');
+  else if (!fieldManager.applies) {
     const { name: manager, subresource, replicasPath, apiVersion = object.apiVersion } = fieldManager;
     const modelOf: KindVersions['modelOf'] = (version) => versions.modelOf(version);
     const owner = { manager, subresource, apiVersion, modelOf, resetFields, replicasPath, now: formatTime(nowMs) };

@@ -1,6 +1,6 @@
 /** Reset fields: the fields that a write to a resource or subresource cannot change. PURE. */
-import type { ObjectMeta, Resource, UnstructuredObject } from '@naru/api';
-import { keepFields } from './keep-fields.ts';
+import type { JsonObject, ObjectMeta, Resource, UnstructuredObject } from '@naru/api';
+import { copyFields } from './copy-fields.ts';
 import type { Strategy } from '../strategy.ts';
 
 /** The fields that a write through `subresource` ignores. The writer does not become their field manager. */
@@ -19,10 +19,11 @@ const ofStatus: ReadonlySet<string> = new Set(['metadata', 'status']);
 
 /** For a status update, restores all fields except `status` and `metadata`, plus the metadata listed in `resetFields`. */
 export function keepAllButStatus(object: UnstructuredObject, old: UnstructuredObject, strategy: Strategy): void {
-  keepFields(object, old, ...Object.keys({ ...object, ...old }).filter((field) => !ofStatus.has(field)));
+  copyFields(object, old, ...Object.keys({ ...object, ...old }).filter((field) => !ofStatus.has(field)));
   for (const path of strategy.resetFields?.['status'] ?? [])
     if (path === 'metadata') object.metadata = withManagedFieldsOf(object.metadata, old.metadata);
-    else if (path.startsWith('metadata.')) keepMeta(object.metadata, old.metadata, path.slice('metadata.'.length));
+    else if (path.startsWith('metadata.'))
+      copyFields<JsonObject>(object.metadata, old.metadata, path.slice('metadata.'.length));
 }
 
 /**
@@ -39,9 +40,4 @@ function withManagedFieldsOf(
   { managedFields: _old, ...metadata }: ObjectMeta,
 ): ObjectMeta {
   return managedFields === undefined ? metadata : { ...metadata, managedFields };
-}
-
-function keepMeta(metadata: Record<string, unknown>, old: Readonly<Record<string, unknown>>, field: string): void {
-  if (old[field] === undefined) delete metadata[field];
-  else metadata[field] = old[field];
 }

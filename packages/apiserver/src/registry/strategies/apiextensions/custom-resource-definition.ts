@@ -22,7 +22,7 @@ import {
 } from '@naru/api';
 import { immutableMessage, invalidAll } from '@naru/api/rules';
 import type { Strategy, StrategyContext } from '../../strategy.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 import { approvalErrors } from './api-approval.ts';
 import { caBundleErrors, conversionErrors } from './conversion-rules.ts';
 import { decodeNestedSchemas } from './schema-rules.ts';
@@ -86,7 +86,7 @@ export const customResourceDefinitionStrategy: Strategy<CustomResourceDefinition
     object.status = added.length === 0 ? status : { ...status, storedVersions: [...stored, ...added] };
   },
   // As upstream, a status update may change metadata, so that one write can finish the cleanup and remove its finalizer.
-  prepareForStatusUpdate: (object, old) => keepFields(object, old, 'spec'),
+  prepareForStatusUpdate: (object, old) => copyFields(object, old, 'spec'),
   prepareForDelete(object, { now }) {
     object.metadata.deletionTimestamp = now;
     const finalizers = object.metadata.finalizers ?? [];

@@ -29,7 +29,7 @@ import {
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { podWarnings } from '../core/pod-warnings.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 import { statusOf } from '../spec-of.ts';
 import {
   setDaemonSetDefaults,
@@ -358,7 +358,7 @@ export const daemonSetStrategy = workload(setDaemonSetDefaults, validateDaemonSe
   validateUpdate: (object, old) => [...validateSelectorUpdate(object, old), ...validateDaemonSet(object)],
   warnings: templateWarnings,
   prepareForUpdate(object, old) {
-    keepFields(object, old, 'status');
+    copyFields(object, old, 'status');
     updateTemplateGeneration(object, old);
   },
 });

@@ -3,7 +3,7 @@ import { optionalOneOf, validateSignerName } from '@naru/api/rules';
 import { requestProblem } from '@naru/component';
 import { keepAllButStatus } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 import { specOf } from '../spec-of.ts';
 import {
   keepCertificate,
@@ -85,7 +85,7 @@ export const csrStrategy: Strategy = {
     return errors;
   },
   prepareForUpdate(object, old) {
-    keepFields(object, old, 'spec', 'status');
+    copyFields(object, old, 'spec', 'status');
   },
   validateUpdate: () => [],
   prepareForStatusUpdate(object, old, { now }) {
@@ -97,7 +97,7 @@ export const csrStrategy: Strategy = {
   subresources: {
     approval: {
       prepareForUpdate(object, old, { now }) {
-        keepFields(object, old, 'spec');
+        copyFields(object, old, 'spec');
         keepCertificate(object, old);
         setConditionTimes(object, old, now);
       },

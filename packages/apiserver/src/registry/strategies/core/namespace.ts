@@ -2,7 +2,7 @@ import { fieldInvalid, type Namespace } from '@naru/api';
 import { labelName } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setNamespaceDefaults } from './defaults.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 
 const standardFinalizers: ReadonlySet<string> = new Set(['kubernetes', 'orphan', 'foregroundDeletion']);
 
@@ -33,9 +33,8 @@ export const namespaceStrategy: Strategy<Namespace> = {
   validateUpdate: () => [],
   prepareForUpdate(namespace, old) {
     namespace.spec = { ...namespace.spec };
-    if (old.spec?.finalizers === undefined) delete namespace.spec.finalizers;
-    else namespace.spec.finalizers = old.spec.finalizers;
-    keepFields(namespace, old, 'status');
+    copyFields(namespace.spec, old.spec ?? {}, 'finalizers');
+    copyFields(namespace, old, 'status');
   },
   validateStatusUpdate({ metadata, status }) {
     const [wanted, when] =

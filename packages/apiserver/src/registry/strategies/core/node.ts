@@ -10,7 +10,7 @@ import {
 import { cidr, duplicates, eachOf, validateResourceAmount, validateTaints } from '@naru/api/rules';
 import type { Strategy, StrategyContext } from '../../strategy.ts';
 import { setNodeDefaults } from './defaults.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 import { statusOf } from '../spec-of.ts';
 import { cidrWarnings, warningsOfEach } from '../warnings.ts';
 
@@ -99,11 +99,11 @@ export const nodeStrategy: Strategy<Node> = {
   prepareForCreate() {},
   validate: (object) => [...validateNode(object), ...validateDeclaredFeatures(object)],
   prepareForUpdate(object, old) {
-    keepFields(object, old, 'status');
+    copyFields(object, old, 'status');
   },
   validateUpdate: validateNodeUpdate,
   prepareForStatusUpdate(object, old) {
-    keepFields(object, old, 'spec');
+    copyFields(object, old, 'spec');
   },
   validateStatusUpdate: (object) => [...validateNodeStatus(object), ...validateDeclaredFeatures(object)],
   warnings: ({ spec }) => [

@@ -21,7 +21,7 @@ import {
 import type { Strategy } from '../../strategy.ts';
 import { setPersistentVolumeClaimDefaults } from './defaults.ts';
 import { statusOf } from '../spec-of.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 import { annotationWarnings, claimWarnings, storageClassAnnotation } from '../warnings.ts';
 
 const claimOf = (object: UnstructuredObject): ClaimSpec => object['spec'] ?? {};
@@ -148,7 +148,7 @@ export const persistentVolumeClaimStrategy: Strategy = {
     normalizeDataSources(claimOf(object), {});
   },
   prepareForUpdate(object, old) {
-    keepFields(object, old, 'status');
+    copyFields(object, old, 'status');
     normalizeDataSources(claimOf(object), claimOf(old));
   },
   validateStatusUpdate: validateClaimStatus,

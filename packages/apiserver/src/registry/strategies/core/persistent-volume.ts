@@ -23,7 +23,7 @@ import {
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setPersistentVolumeDefaults } from './defaults.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 import { sourcesOf, validateSource } from './persistent-volume-sources.ts';
 import {
   annotationWarnings,
@@ -194,7 +194,7 @@ export const persistentVolumeStrategy: Strategy<PersistentVolume> = {
   validate: validatePersistentVolume,
   validateUpdate: validatePersistentVolumeUpdate,
   prepareForStatusUpdate(object, old, { now }) {
-    keepFields(object, old, 'spec');
+    copyFields(object, old, 'spec');
     const status: VolumeStatus = object['status'] ?? {};
     const { phase, lastPhaseTransitionTime: lastTime }: VolumeStatus = old['status'] ?? {};
     const { lastPhaseTransitionTime: time = lastTime } = status;

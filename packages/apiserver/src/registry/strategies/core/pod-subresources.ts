@@ -16,6 +16,7 @@ import {
 import { validatePod } from '@naru/api/rules';
 import type { SubresourceStrategy } from '../../strategy.ts';
 import { withoutOldErrors } from '../../old-errors.ts';
+import { copyFields } from '../copy-fields.ts';
 
 const specOf = (object: UnstructuredObject): PodSpec => (object as Pod).spec ?? { containers: [] };
 
@@ -40,10 +41,8 @@ const newErrors = (object: UnstructuredObject, old: UnstructuredObject): FieldEr
 
 export const ephemeralContainersStrategy: SubresourceStrategy = {
   prepareForUpdate(object, old) {
-    const { ephemeralContainers } = resetToOld(object, old);
-    const spec = specOf(object);
-    if (ephemeralContainers === undefined) delete spec.ephemeralContainers;
-    else spec.ephemeralContainers = ephemeralContainers;
+    const given = resetToOld(object, old);
+    copyFields(specOf(object), given, 'ephemeralContainers');
   },
   validateUpdate(object, old) {
     if (isMirrorPod(old)) return [fieldForbidden('', 'static pods do not support ephemeral containers')];
@@ -70,13 +69,14 @@ export const resizeStrategy: SubresourceStrategy = {
   prepareForUpdate(object, old) {
     const given = resetToOld(object, old);
     const spec = specOf(object);
-    if (given.resources === undefined) delete spec.resources;
-    else spec.resources = given.resources;
+    copyFields(spec, given, 'resources');
     for (const field of containerFields) {
       const wanted = given[field] ?? [];
       // If containers were added, removed or reordered, keep the client's list so that validation rejects it.
       if (namesOf(wanted) !== namesOf(spec[field])) Object.assign(spec, { [field]: wanted });
-      else for (const [i, container] of (spec[field] ?? []).entries()) resizeContainer(container, wanted[i]);
+      else
+        for (const [i, container] of (spec[field] ?? []).entries())
+          copyFields(container, wanted[i] ?? container, 'resources', 'resizePolicy');
     }
   },
   validateUpdate(object, old) {
@@ -119,14 +119,6 @@ function validateOrder(
       ? []
       : [fieldForbidden(`spec.${field}[${i}].name`, `${field} may not be renamed or reordered on resize`)],
   );
-}
-
-function resizeContainer(container: Container, wanted: Container | undefined): void {
-  if (wanted === undefined) return;
-  for (const field of ['resources', 'resizePolicy'] as const) {
-    if (wanted[field] === undefined) delete container[field];
-    else Object.assign(container, { [field]: wanted[field] });
-  }
 }
 
 type Resources = NonNullable<Container['resources']>;

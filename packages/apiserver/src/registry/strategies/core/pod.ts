@@ -24,6 +24,7 @@ import {
   validatePodAnnotationsUpdate,
 } from '@naru/api/rules';
 import type { Strategy, StrategyContext } from '../../strategy.ts';
+import { copyFields } from '../copy-fields.ts';
 import { statusLists, syncPodIPs, validatePodStatusUpdate } from './pod-status.ts';
 import { podWarnings } from './pod-warnings.ts';
 import { ephemeralContainersStrategy, resizeStrategy } from './pod-subresources.ts';
@@ -32,8 +33,6 @@ import { ipWarnings, nameWarnings, warningsOfEach } from '../warnings.ts';
 const asPod = (object: UnstructuredObject): Pod => object;
 const emptySpec: PodSpec = { containers: [] };
 const specOf = (object: UnstructuredObject): PodSpec => asPod(object).spec ?? emptySpec;
-
-type OptionalField = 'activeDeadlineSeconds' | 'affinity' | 'nodeSelector' | 'schedulingGates' | 'tolerations';
 
 const changeableFields = [
   '`spec.containers[*].image`',
@@ -77,15 +76,13 @@ function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObjec
       if (image !== undefined) container.image = image;
     }
   }
-  copyField(munged, old, 'activeDeadlineSeconds');
-  copyField(munged, old, 'tolerations');
-  copyField(munged, old, 'schedulingGates');
+  copyFields(munged, old, 'activeDeadlineSeconds', 'tolerations', 'schedulingGates');
   if ((old.schedulingGates ?? []).length > 0) {
     pushAll(errors, validateGatedScheduling(munged, old));
-    copyField(munged, old, 'nodeSelector');
+    copyFields(munged, old, 'nodeSelector');
     const { nodeAffinity: _now, ...others } = munged.affinity ?? {};
     const { nodeAffinity: _before, ...oldOthers } = old.affinity ?? {};
-    if (semanticDeepEqual(others, oldOthers)) copyField(munged, old, 'affinity');
+    if (semanticDeepEqual(others, oldOthers)) copyFields(munged, old, 'affinity');
   }
   pushAll(errors, validateGates(spec, old));
   if (!equalJson(munged, old) && !equalJson(munged, withCurrentDefaults(old)))
@@ -103,11 +100,6 @@ function withCurrentDefaults(stored: PodSpec): PodSpec {
   const spec = cloneJson(stored);
   setPodSpecDefaults(spec, { isPod: true });
   return spec;
-}
-
-function copyField(into: PodSpec, from: PodSpec, field: OptionalField): void {
-  if (from[field] === undefined) delete into[field];
-  else Object.assign(into, { [field]: from[field] });
 }
 
 function validateContainerCounts(spec: PodSpec, old: PodSpec): FieldError[] {
@@ -205,8 +197,7 @@ function prepareForStatusUpdate(object: UnstructuredObject, old: UnstructuredObj
   const pod = asPod(object);
   const before = asPod(old);
   if (before.spec !== undefined) pod.spec = before.spec;
-  if (before.metadata.ownerReferences === undefined) delete pod.metadata.ownerReferences;
-  else pod.metadata.ownerReferences = before.metadata.ownerReferences;
+  copyFields(pod.metadata, before.metadata, 'ownerReferences');
   if (before.status?.qosClass !== undefined) (pod.status ??= {}).qosClass ||= before.status.qosClass;
   // Without these, the pod's claims would never be released.
   const { resourceClaimStatuses, extendedResourceClaimStatus } = before.status ?? {};
@@ -241,11 +232,10 @@ export const podStrategy: Strategy = {
   prepareForCreate,
   validate: (object) => validateNewPod(asPod(object)),
   prepareForUpdate(object, old) {
-    const { spec, status } = asPod(old);
+    const { spec } = asPod(old);
     // A client that does not know pod-level resources drops them.
     if (spec?.resources !== undefined) specOf(object).resources ??= spec.resources;
-    if (status === undefined) delete asPod(object).status;
-    else asPod(object).status = status;
+    copyFields(object, old, 'status');
   },
   validateUpdate,
   prepareForStatusUpdate,

@@ -29,7 +29,7 @@ import {
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setServiceDefaults } from './defaults.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 import { validateIpFamilies, validateIpFamiliesUpdate } from './service-families.ts';
 import { keepAllocatedFields, needsHealthCheckNodePort } from './service-fields.ts';
 import { serviceWarnings } from './service-warnings.ts';
@@ -268,7 +268,7 @@ export const serviceStrategy: Strategy<Service> = {
   },
   validate: validateService,
   prepareForUpdate(object, old) {
-    keepFields(object, old, 'status');
+    copyFields(object, old, 'status');
     if (specOf(object).type !== 'LoadBalancer') object.status = { ...(object.status as object), loadBalancer: {} };
     keepAllocatedFields(specOf(object), specOf(old));
     fillFields(specOf(object));

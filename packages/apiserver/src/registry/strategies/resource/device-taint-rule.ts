@@ -2,7 +2,7 @@ import type { DeviceTaintRule, FieldError } from '@naru/api';
 import { dnsLabel, driverName, maxItems } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { validateConditions } from '../conditions.ts';
-import { keepFields } from '../keep-fields.ts';
+import { copyFields } from '../copy-fields.ts';
 import { validatePoolName, validateTaint } from './device-rules.ts';
 
 const CONDITIONS_MAX = 8;
@@ -24,7 +24,7 @@ export const deviceTaintRuleStrategy: Strategy<DeviceTaintRule> = {
     rule.spec.taint.timeAdded ??= now;
   },
   prepareForUpdate(rule, old, { now }) {
-    keepFields(rule, old, 'status');
+    copyFields(rule, old, 'status');
     const [{ taint }, { taint: before }] = [rule.spec, old.spec];
     // Tolerations count their seconds from when the effect began.
     const hasNewEffect = taint.effect !== before.effect && taint.timeAdded === before.timeAdded;
