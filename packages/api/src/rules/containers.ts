@@ -11,7 +11,17 @@ import { initAndRegularContainers, isSidecar } from '../pod-containers.ts';
 import { pushAll } from '../push-all.ts';
 import { isValidPortName } from '../validation.ts';
 import { validateEnv, validateEnvFrom } from './environment.ts';
-import { invalidAll, oneOf, optionalOneOf, portNumber, required, requiredDnsLabel, tooMany } from './field-rules.ts';
+import {
+  eachOf,
+  invalidAll,
+  oneOf,
+  optionalOneOf,
+  portNumber,
+  required,
+  requiredDnsLabel,
+  tooMany,
+  unique,
+} from './field-rules.ts';
 import { validateLifecycle, validateProbes } from './probes.ts';
 import { validateClaimReferences, validateResourceRequirements } from './resource-requirements.ts';
 import { validateSecurityContext } from './security-context.ts';
@@ -67,8 +77,7 @@ function validateEphemeralContainers(context: ContainerContext, names: Set<strin
   const { spec, path } = context;
   if (spec.ephemeralContainers === undefined) return [];
   const targets = new Set(initAndRegularContainers(spec).map((each) => each.name));
-  return spec.ephemeralContainers.flatMap((container, i) => {
-    const at = `${path}.ephemeralContainers[${i}]`;
+  return eachOf(`${path}.ephemeralContainers`, spec.ephemeralContainers, (at, container) => {
     const { targetContainerName: target = '', ...rest } = container;
     const errors = validateContainer(at, rest, context, names);
     if (target !== '' && !targets.has(target)) errors.push(fieldNotFound(`${at}.targetContainerName`, target));
@@ -150,8 +159,7 @@ function validateContainer(
 ): FieldError[] {
   const errors = requiredDnsLabel(`${path}.name`, container.name);
   if (errors.length === 0) {
-    if (names.has(container.name)) errors.push(fieldDuplicate(`${path}.name`, container.name));
-    names.add(container.name);
+    pushAll(errors, unique(`${path}.name`, container.name, names));
   }
   pushAll(errors, [
     ...required(`${path}.image`, container.image),
@@ -177,8 +185,7 @@ function validateResizePolicy(
 ): FieldError[] {
   const names = new Set<string>();
   return resizePolicy.flatMap(({ resourceName, restartPolicy }, i) => {
-    const errors = names.has(resourceName) ? [fieldDuplicate(`${path}[${i}]`, resourceName)] : [];
-    names.add(resourceName);
+    const errors = unique(`${path}[${i}]`, resourceName, names);
     pushAll(errors, [
       ...oneOf(path, resourceName, ['cpu', 'memory']),
       ...oneOf(path, restartPolicy, ['NotRequired', 'RestartContainer']),
@@ -224,8 +231,7 @@ function hostPortConflicts(containers: readonly Container[], path: string): Fiel
     for (const [j, { protocol, hostIP = '', hostPort = 0 }] of ports.entries()) {
       if (hostPort === 0) continue;
       const key = `${protocol}/${hostIP}/${hostPort}`;
-      if (seen.has(key)) errors.push(fieldDuplicate(`${path}[${i}].ports[${j}].hostPort`, key));
-      seen.add(key);
+      pushAll(errors, unique(`${path}[${i}].ports[${j}].hostPort`, key, seen));
     }
   }
   return errors;

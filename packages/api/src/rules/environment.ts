@@ -4,7 +4,7 @@ import type { Container } from '../object.ts';
 import { pushAll } from '../push-all.ts';
 import { parseQuantity } from '../quantity.ts';
 import { isQualifiedName, isRelaxedEnvVarName } from '../validation.ts';
-import { dataKey, dnsSubdomain, invalidAll, requiredDnsLabel } from './field-rules.ts';
+import { dataKey, dnsSubdomain, eachOf, invalidAll, requiredDnsLabel } from './field-rules.ts';
 import { noBacksteps } from './file-paths.ts';
 import type { Volumes } from './volume-mounts.ts';
 
@@ -39,8 +39,7 @@ const resourceFields = [
 const byteDivisors = ['1', '1k', '1M', '1G', '1T', '1P', '1E', '1Ki', '1Mi', '1Gi', '1Ti', '1Pi', '1Ei'];
 
 export function validateEnv(path: string, { env = [] }: Container, volumes: Volumes): FieldError[] {
-  return env.flatMap((variable, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, env, (at, variable) => {
     const name = variable.name ?? '';
     return [
       ...(name === '' ? [fieldRequired(`${at}.name`)] : invalidAll(`${at}.name`, name, isRelaxedEnvVarName(name))),
@@ -151,8 +150,7 @@ function validateSourceName(path: string, name = ''): FieldError[] {
 }
 
 export function validateEnvFrom(path: string, { envFrom = [] }: Container): FieldError[] {
-  return envFrom.flatMap(({ prefix, configMapRef, secretRef }, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, envFrom, (at, { prefix, configMapRef, secretRef }) => {
     const errors: FieldError[] = [];
     if (prefix !== undefined && prefix !== '')
       pushAll(errors, invalidAll(`${at}.prefix`, prefix, isRelaxedEnvVarName(prefix)));

@@ -109,23 +109,26 @@ export function maxBytes(path: string, value: string | undefined, max: number): 
   return value !== undefined && Buffer.byteLength(value) > max ? [fieldTooLong(path, max)] : [];
 }
 
-/** Validates each item of a list at `path[i]`. */
-export function eachOf<T>(
+/** Collects the errors or warnings of each item of a list, at `path[i]`. */
+export function eachOf<T, Finding = FieldError>(
   path: string,
   items: readonly T[] | undefined,
-  validate: (path: string, item: T) => readonly FieldError[],
-): FieldError[] {
-  return (items ?? []).flatMap((item, i) => validate(`${path}[${i}]`, item));
+  check: (path: string, item: T) => readonly Finding[],
+): Finding[] {
+  return (items ?? []).flatMap((item, i) => check(`${path}[${i}]`, item));
+}
+
+/** Requires a key that is not in `seen` yet, and adds it. */
+export function unique<K>(path: string, key: K, seen: Set<K>): FieldError[] {
+  if (seen.has(key)) return [fieldDuplicate(path, key)];
+  seen.add(key);
+  return [];
 }
 
 /** Reports each repeated key of a list at `path[i]`, followed by `suffix`. */
 export function duplicates(path: string, keys: readonly (string | number)[] | undefined, suffix = ''): FieldError[] {
   const seen = new Set<string | number>();
-  return eachOf(path, keys, (at, key) => {
-    if (seen.has(key)) return [fieldDuplicate(`${at}${suffix}`, key)];
-    seen.add(key);
-    return [];
-  });
+  return eachOf(path, keys, (at, key) => unique(`${at}${suffix}`, key, seen));
 }
 
 export const labelValue = (path: string, value = ''): FieldError[] => invalidAll(path, value, isValidLabelValue(value));

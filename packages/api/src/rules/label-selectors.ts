@@ -3,7 +3,7 @@ import { labelSelectorFrom } from '../label-selector.ts';
 import type { LabelSelector, Unvalidated } from '../object.ts';
 import { pushAll } from '../push-all.ts';
 import { isValidLabelValue } from '../validation.ts';
-import { invalidAll, labelName, labelsOf } from './field-rules.ts';
+import { eachOf, invalidAll, labelName, labelsOf } from './field-rules.ts';
 
 /** Validates a metav1.LabelSelector. */
 export function validateLabelSelector(
@@ -13,9 +13,7 @@ export function validateLabelSelector(
   if (selector === undefined) return [];
   return [
     ...labelsOf(`${path}.matchLabels`, selector.matchLabels),
-    ...(selector.matchExpressions ?? []).flatMap((each, i) =>
-      validateRequirement(`${path}.matchExpressions[${i}]`, each),
-    ),
+    ...eachOf(`${path}.matchExpressions`, selector.matchExpressions, validateRequirement),
   ];
 }
 

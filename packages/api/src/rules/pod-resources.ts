@@ -3,7 +3,7 @@ import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldNotSupported, type F
 import type { PodSpec } from '../object.ts';
 import { amountsOf, containerTotals, isHugePages, isPodLevelResource } from '../pod-resources.ts';
 import { pushAll } from '../push-all.ts';
-import { dnsSubdomain, requiredDnsLabel } from './field-rules.ts';
+import { dnsSubdomain, eachOf, requiredDnsLabel } from './field-rules.ts';
 import { validateResourceRequirements } from './resource-requirements.ts';
 
 export function validatePodLevelResources(spec: PodSpec, specPath: string): FieldError[] {
@@ -38,8 +38,7 @@ export function validatePodLevelResources(spec: PodSpec, specPath: string): Fiel
 
 export function validatePodResourceClaims(path: string, claims: PodSpec['resourceClaims'] = []): FieldError[] {
   const names = new Set<string>();
-  return claims.flatMap((claim, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, claims, (at, claim) => {
     const { name, resourceClaimName: direct, resourceClaimTemplateName: template } = claim;
     const errors = names.has(name) ? [fieldDuplicate(`${at}.name`, name)] : requiredDnsLabel(`${at}.name`, name);
     names.add(name);

@@ -1,17 +1,10 @@
-import {
-  fieldDuplicate,
-  fieldForbidden,
-  fieldTooLong,
-  fieldInvalid,
-  fieldRequired,
-  type FieldError,
-} from '../field-error.ts';
+import { fieldForbidden, fieldTooLong, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
 import type { Pod, PodSpec, PodTemplateSpec } from '../object.ts';
 import { isMirrorPod } from '../pod-references.ts';
 import { pushAll } from '../push-all.ts';
 import { containersWithPaths } from './container-paths.ts';
 import { validateContainers } from './containers.ts';
-import { dnsLabel, dnsSubdomain, labelName, labelsOf, oneOf, optionalOneOf, required } from './field-rules.ts';
+import { dnsLabel, dnsSubdomain, labelName, labelsOf, oneOf, optionalOneOf, required, unique } from './field-rules.ts';
 import { ipAddress } from './ip-rules.ts';
 import { validateAnnotations } from './metadata.ts';
 import { validatePodAnnotations, validateProfilesMatch } from './pod-annotations.ts';
@@ -147,10 +140,7 @@ function validateNames(spec: PodSpec, path: string): FieldError[] {
 function validateSchedulingGates(path: string, gates: PodSpec['schedulingGates'] = []): FieldError[] {
   const names = new Set<string>();
   return gates.flatMap(({ name }, i) => {
-    const errors = labelName(`${path}[${i}]`, name);
-    if (names.has(name)) errors.push(fieldDuplicate(`${path}[${i}]`, name));
-    names.add(name);
-    return errors;
+    return [...labelName(`${path}[${i}]`, name), ...unique(`${path}[${i}]`, name, names)];
   });
 }
 

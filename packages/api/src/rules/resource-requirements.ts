@@ -12,7 +12,7 @@ import { isHugePages, isExtendedResource } from '../pod-resources.ts';
 import { pushAll } from '../push-all.ts';
 import { parseQuantity, QuantityError, type Quantity } from '../quantity.ts';
 import { isQualifiedName, isNegativeErrorMessage } from '../validation.ts';
-import { dnsLabel, labelName } from './field-rules.ts';
+import { dnsLabel, eachOf, labelName } from './field-rules.ts';
 
 const standardContainerResources = ['cpu', 'memory', 'ephemeral-storage'];
 /** All standard resource names without a domain prefix, including those that are not valid for containers. */
@@ -121,8 +121,7 @@ export function validateClaimReferences(
   podClaims: ReadonlySet<string>,
 ): FieldError[] {
   const requestsByClaim = new Map<string, Set<string>>();
-  return (requirements?.claims ?? []).flatMap(({ name, request = '' }, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, requirements?.claims, (at, { name, request = '' }) => {
     if (name === '') return [fieldRequired(at)];
     const errors = request === '' ? [] : dnsLabel(`${at}.request`, request);
     const seen = requestsByClaim.get(name) ?? new Set();

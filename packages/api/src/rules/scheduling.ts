@@ -3,7 +3,7 @@ import { fieldDuplicate, fieldInvalid, fieldNotSupported, fieldRequired, type Fi
 import type { Affinity, PodSpec, Taint, Toleration, Unvalidated } from '../object.ts';
 import { pushAll } from '../push-all.ts';
 import { isDns1123Subdomain, isValidLabelValue } from '../validation.ts';
-import { dnsLabel, invalidAll, labelName, optionalOneOf, required } from './field-rules.ts';
+import { dnsLabel, eachOf, invalidAll, labelName, optionalOneOf, required, unique } from './field-rules.ts';
 import { validateLabelKeys } from './label-keys.ts';
 import { validateLabelSelector, validateRequirement } from './label-selectors.ts';
 
@@ -13,8 +13,7 @@ type Requirement = Unvalidated<'V1NodeSelectorRequirement'>;
 const effects = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
 
 export function validateTolerations(path: string, tolerations: readonly Toleration[] | undefined): FieldError[] {
-  return (tolerations ?? []).flatMap((toleration, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, tolerations, (at, toleration) => {
     const { key = '', operator = '', value = '', effect = '', tolerationSeconds } = toleration;
     const errors: FieldError[] = [];
     if (key !== '') pushAll(errors, labelName(`${at}.key`, key));
@@ -42,8 +41,7 @@ export function validateTolerations(path: string, tolerations: readonly Tolerati
 /** Validates a node's `spec.taints`. */
 export function validateTaints(path: string, taints: readonly Taint[] | undefined): FieldError[] {
   const seen = new Set<string>();
-  return (taints ?? []).flatMap(({ key, value = '', effect }, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, taints, (at, { key, value = '', effect }) => {
     const errors = [...labelName(`${at}.key`, key), ...invalidAll(`${at}.value`, value, isValidLabelValue(value))];
     if (effect === undefined || effect === '') errors.push(fieldRequired(`${at}.effect`));
     else if (!effects.includes(effect)) errors.push(fieldNotSupported(`${at}.effect`, effect, effects));
@@ -131,8 +129,14 @@ function validatePodAffinity(
 ): FieldError[] {
   if (affinity === undefined) return [];
   const errors: FieldError[] = [];
-  for (const [i, term] of (affinity.requiredDuringSchedulingIgnoredDuringExecution ?? []).entries())
-    pushAll(errors, validateAffinityTerm(`${path}.requiredDuringSchedulingIgnoredDuringExecution[${i}]`, term));
+  pushAll(
+    errors,
+    eachOf(
+      `${path}.requiredDuringSchedulingIgnoredDuringExecution`,
+      affinity.requiredDuringSchedulingIgnoredDuringExecution,
+      validateAffinityTerm,
+    ),
+  );
   for (const [i, { weight, podAffinityTerm = { topologyKey: '' } }] of (
     affinity.preferredDuringSchedulingIgnoredDuringExecution ?? []
   ).entries()) {
@@ -167,8 +171,7 @@ const unsatisfiableActions = ['DoNotSchedule', 'ScheduleAnyway'];
 
 export function validateTopologySpread(path: string, constraints: PodSpec['topologySpreadConstraints']): FieldError[] {
   const seen = new Set<string>();
-  return (constraints ?? []).flatMap((constraint, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, constraints, (at, constraint) => {
     const { maxSkew, topologyKey: key, whenUnsatisfiable, minDomains } = constraint;
     const errors: FieldError[] = [];
     if (maxSkew === undefined || maxSkew <= 0)
@@ -177,8 +180,7 @@ export function validateTopologySpread(path: string, constraints: PodSpec['topol
     if (!unsatisfiableActions.includes(whenUnsatisfiable))
       errors.push(fieldNotSupported(`${at}.whenUnsatisfiable`, whenUnsatisfiable, unsatisfiableActions));
     const id = `{${key}, ${whenUnsatisfiable}}`;
-    if (seen.has(id)) errors.push(fieldDuplicate(`${at}.{topologyKey, whenUnsatisfiable}`, id));
-    seen.add(id);
+    pushAll(errors, unique(`${at}.{topologyKey, whenUnsatisfiable}`, id, seen));
     if (minDomains !== undefined && minDomains <= 0)
       errors.push(fieldInvalid(`${at}.minDomains`, minDomains, 'must be greater than zero'));
     if (minDomains !== undefined && whenUnsatisfiable !== 'DoNotSchedule')

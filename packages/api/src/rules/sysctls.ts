@@ -1,6 +1,7 @@
 /** Names and kernel namespaces of sysctls (k8s.io/component-helpers/node/util/sysctl). */
-import { fieldDuplicate, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
+import { fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
 import type { PodSpec } from '../object.ts';
+import { unique } from './field-rules.ts';
 
 const NAME_LENGTH_MAX = 253;
 const segment = '[a-z0-9]([-_a-z0-9]*[a-z0-9])?';
@@ -35,8 +36,7 @@ export function validateSysctls(path: string, spec: PodSpec): FieldError[] {
     if (name === '') return [fieldRequired(at)];
     if (!isSysctlName(name))
       return [fieldInvalid(at, name, `must have at most ${NAME_LENGTH_MAX} characters and match regex ${nameFormat}`)];
-    const errors = names.has(name) ? [fieldDuplicate(at, name)] : [];
-    names.add(name);
+    const errors = unique(at, name, names);
     const shared = hostNamespaceOf(name, spec);
     if (shared !== undefined)
       errors.push(

@@ -2,7 +2,7 @@
 import { fieldForbidden, fieldInvalid, fieldNotFound, type FieldError } from '../field-error.ts';
 import type { Container, Volume } from '../object.ts';
 import { pushAll } from '../push-all.ts';
-import { optionalOneOf, required } from './field-rules.ts';
+import { eachOf, optionalOneOf, required } from './field-rules.ts';
 import { descendingPath } from './file-paths.ts';
 
 /** A pod's volumes by name. */
@@ -14,8 +14,7 @@ export function validateVolumeMounts(path: string, container: Container, volumes
   const deviceNames = new Set(volumeDevices.map(({ name }) => name));
   const devicePaths = new Set(volumeDevices.map(({ devicePath }) => devicePath));
   const paths = new Set<string>();
-  return volumeMounts.flatMap((mount, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, volumeMounts, (at, mount) => {
     const { name, mountPath, subPath = '', subPathExpr = '' } = mount;
     const errors = required(`${at}.name`, name);
     if (!volumes.has(name)) errors.push(fieldNotFound(`${at}.name`, name));
@@ -61,8 +60,7 @@ export function validateVolumeDevices(path: string, container: Container, volume
   const mountNames = new Set(volumeMounts.map(({ name }) => name));
   const mountPaths = new Set(volumeMounts.map(({ mountPath }) => mountPath));
   const [names, paths] = [new Set<string>(), new Set<string>()];
-  return volumeDevices.flatMap(({ name, devicePath }, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, volumeDevices, (at, { name, devicePath }) => {
     const errors = [...required(`${at}.name`, name), ...required(`${at}.devicePath`, devicePath)];
     const badName = (why: string): number => errors.push(fieldInvalid(`${at}.name`, name, why));
     const badPath = (why: string): number => errors.push(fieldInvalid(`${at}.devicePath`, devicePath, why));

@@ -1,11 +1,11 @@
-import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
+import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
 import type { Pod, Volume } from '../object.ts';
 import { pushAll } from '../push-all.ts';
 import { isDns1123Subdomain } from '../validation.ts';
 import { validateClaimTemplate } from './claim-spec.ts';
 import { pullPolicies } from './containers.ts';
 import { validateFieldRef, validateResourceFieldRef } from './environment.ts';
-import { dnsSubdomain, driverName, optionalOneOf, required, requiredDnsLabel } from './field-rules.ts';
+import { dnsSubdomain, driverName, eachOf, optionalOneOf, required, requiredDnsLabel, unique } from './field-rules.ts';
 import { localPath, noBacksteps } from './file-paths.ts';
 import { podCertificateFiles, validatePodCertificateProjection, validateTrustBundleProjection } from './signers.ts';
 import { inTreeVolumeRules, requires, type SourceRules } from './in-tree-volumes.ts';
@@ -38,12 +38,12 @@ type Projection = NonNullable<NonNullable<Volume['projected']>['sources']>[numbe
 
 export function validateVolumes(path: string, volumes: readonly Volume[]): FieldError[] {
   const names = new Set<string>();
-  return volumes.flatMap((volume, i) => {
-    const at = `${path}[${i}]`;
-    const errors = [...validateVolumeSource(at, volume), ...requiredDnsLabel(`${at}.name`, volume.name)];
-    if (names.has(volume.name)) errors.push(fieldDuplicate(`${at}.name`, volume.name));
-    names.add(volume.name);
-    return errors;
+  return eachOf(path, volumes, (at, volume) => {
+    return [
+      ...validateVolumeSource(at, volume),
+      ...requiredDnsLabel(`${at}.name`, volume.name),
+      ...unique(`${at}.name`, volume.name, names),
+    ];
   });
 }
 
@@ -52,8 +52,7 @@ export function validateVolumesOfPod({ metadata, spec }: Pod): FieldError[] {
   const volumes = spec?.volumes ?? [];
   const claimNameOf = ({ name }: Volume): string => `${metadata.name ?? ''}-${name}`;
   const generated = new Set(volumes.filter(({ ephemeral }) => ephemeral !== undefined).map(claimNameOf));
-  return volumes.flatMap((volume, i) => {
-    const at = `spec.volumes[${i}]`;
+  return eachOf('spec.volumes', volumes, (at, volume) => {
     const errors: FieldError[] = [];
     if (volume.ephemeral !== undefined && (metadata.name ?? '') !== '')
       for (const why of isDns1123Subdomain(claimNameOf(volume)))
@@ -164,8 +163,7 @@ function validateKeyToPath(path: string, item: Item): FieldError[] {
 }
 
 function validateDownwardItems(path: string, items: NonNullable<Volume['downwardAPI']>['items'] = []): FieldError[] {
-  return items.flatMap(({ path: file, mode, fieldRef, resourceFieldRef }, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, items, (at, { path: file, mode, fieldRef, resourceFieldRef }) => {
     const errors = [...required(`${at}.path`, file), ...localPath(`${at}.path`, file ?? '')];
     if (fieldRef !== undefined) {
       pushAll(errors, validateFieldRef(`${at}.fieldRef`, fieldRef, volumeFieldPaths));

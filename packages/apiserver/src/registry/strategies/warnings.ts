@@ -10,6 +10,7 @@ import {
   type KubeObject,
   type Unvalidated,
 } from '@naru/api';
+import { eachOf } from '@naru/api/rules';
 
 /** For a new object whose name becomes part of a hostname. */
 export function nameWarnings({ kind, metadata: { name = '' } }: KubeObject, old: KubeObject | undefined): string[] {
@@ -54,18 +55,9 @@ export function cidrWarnings(path: string, text = ''): string[] {
   return [`${path}: IPv6 CIDR value "${text}" should be in RFC 5952 canonical format ("${formatCidr(cidr)}")`];
 }
 
-/** The warnings of each item of a list, at `path[i]`. */
-export function warningsOfEach<T>(
-  path: string,
-  items: readonly T[] | undefined,
-  warningsOf: (path: string, item: T) => readonly string[],
-): string[] {
-  return (items ?? []).flatMap((item, i) => warningsOf(`${path}[${i}]`, item));
-}
-
 /** For the status of a Service or an Ingress. */
 export const loadBalancerWarnings = ({ status }: { status?: Unvalidated<'V1IngressStatus'> }): string[] =>
-  warningsOfEach('status.loadBalancer.ingress', status?.loadBalancer?.ingress, (path, { ip }) => ipWarnings(path, ip));
+  eachOf('status.loadBalancer.ingress', status?.loadBalancer?.ingress, (path, { ip }) => ipWarnings(path, ip));
 
 const deprecatedLabels: ReadonlyMap<string | undefined, string> = new Map([
   [wellKnownLabels.betaArch, 'deprecated since v1.14; use "kubernetes.io/arch" instead'],
@@ -86,7 +78,7 @@ export const nodeExpressionWarnings = (
   path: string,
   term: { matchExpressions?: { key?: string }[] } | undefined,
 ): string[] =>
-  warningsOfEach(`${path}.matchExpressions`, term?.matchExpressions, (at, { key }) =>
+  eachOf(`${path}.matchExpressions`, term?.matchExpressions, (at, { key }) =>
     nodeLabelWarnings(`${at}.key: ${key} is`, key),
   );
 

@@ -1,6 +1,5 @@
 /** ValidatingAdmissionPolicy, MutatingAdmissionPolicy and their bindings. */
 import {
-  fieldDuplicate,
   fieldForbidden,
   fieldInvalid,
   fieldNotSupported,
@@ -24,6 +23,7 @@ import {
   optionalOneOf,
   pathSegment,
   required,
+  unique,
   validateLabelSelector,
 } from '@naru/api/rules';
 import { checkTypes, sharedEnvironment, withoutMessages } from '@naru/cel';
@@ -181,8 +181,7 @@ function validationErrors({ validations = [], auditAnnotations = [] }: PolicySpe
       fieldRequired('spec.auditAnnotations', 'validations or auditAnnotations must contain at least one item'),
     ];
   return [
-    ...validations.flatMap(({ expression, messageExpression, reason }, i) => {
-      const path = `spec.validations[${i}]`;
+    ...eachOf('spec.validations', validations, (path, { expression, messageExpression, reason }) => {
       return [
         ...expressionErrors(`${path}.expression`, expression, { variables: composedVariables, type: 'bool' }),
         ...(messageExpression === undefined
@@ -226,8 +225,7 @@ function patchErrors(path: string, expression: string | undefined, wanted: strin
 
 function mutationErrors({ mutations = [] }: PolicySpec): FieldError[] {
   if (mutations.length === 0) return [fieldRequired('spec.mutations', 'mutations must contain at least one item')];
-  return mutations.flatMap(({ patchType = '', applyConfiguration, jsonPatch }, i) => {
-    const path = `spec.mutations[${i}]`;
+  return eachOf('spec.mutations', mutations, (path, { patchType = '', applyConfiguration, jsonPatch }) => {
     const unwanted = (field: string, value: object | undefined): FieldError[] =>
       value === undefined
         ? []
@@ -282,8 +280,7 @@ function bindingStrategy(isMutating: boolean): Strategy {
         const seen = new Set<string>();
         for (const [i, action] of validationActions.entries()) {
           pushAll(errors, optionalOneOf(`spec.validationActions[${i}]`, action, ['Audit', 'Deny', 'Warn']));
-          if (seen.has(action)) errors.push(fieldDuplicate(`spec.validationActions[${i}]`, action));
-          seen.add(action);
+          pushAll(errors, unique(`spec.validationActions[${i}]`, action, seen));
         }
         if (validationActions.includes('Deny') && validationActions.includes('Warn'))
           errors.push(

@@ -1,17 +1,17 @@
 /** Validates the entries of a CRD's `spec.versions` (k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation). */
 import {
   equalJson,
-  fieldDuplicate,
   fieldInvalid,
   fieldRequired,
   hasDefaults,
   isDns1035Label,
+  pushAll,
   resolveFieldPath,
   type CustomResourceDefinition,
   type FieldError,
   type JsonSchema,
 } from '@naru/api';
-import { invalidAll, required, tooMany } from '@naru/api/rules';
+import { eachOf, invalidAll, required, tooMany, unique } from '@naru/api/rules';
 import { schemaErrors } from './schema-rules.ts';
 
 type Version = CustomResourceDefinition['spec']['versions'][number];
@@ -40,8 +40,7 @@ export function versionErrors(versions: readonly Version[], { before, isLegacy }
       return check(first, `spec.${field === 'schema' ? 'validation' : field}`);
     return versions.flatMap((version, i) => check(version, `spec.versions[${i}].${field}`));
   };
-  const errors = versions.flatMap((version, i) => {
-    const path = `spec.versions[${i}]`;
+  const errors = eachOf('spec.versions', versions, (path, version) => {
     const schema = schemaOfVersion(version);
     return [
       ...(schema === undefined && !isLegacy ? [fieldRequired(`${path}.schema.openAPIV3Schema`)] : []),
@@ -109,8 +108,7 @@ function scaleErrors({ subresources }: Version, path: string): FieldError[] {
 }
 
 function columnErrors({ additionalPrinterColumns = [] }: Version, path: string): FieldError[] {
-  return additionalPrinterColumns.flatMap(({ name, type, format = '', jsonPath }, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, additionalPrinterColumns, (at, { name, type, format = '', jsonPath }) => {
     const errors = required(`${at}.name`, name);
     const types = `must be one of ${columnTypes.join(',')}`;
     if (type === '') errors.push(fieldRequired(`${at}.type`, types));
@@ -144,8 +142,7 @@ function selectableErrors(version: Version, path: string): FieldError[] {
         refuse(
           'must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed.',
         );
-      if (seen.has(jsonPath)) errors.push(fieldDuplicate(at, jsonPath));
-      seen.add(jsonPath);
+      pushAll(errors, unique(at, jsonPath, seen));
     }
   }
   return seen.size > SELECTABLE_FIELDS_MAX ? [...errors, tooMany(path, seen.size, SELECTABLE_FIELDS_MAX)] : errors;

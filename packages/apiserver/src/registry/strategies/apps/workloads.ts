@@ -19,6 +19,7 @@ import {
 } from '@naru/api';
 import {
   dnsLabel,
+  eachOf,
   immutable,
   intOrPercent,
   nonNegative,
@@ -39,7 +40,7 @@ import {
   setStatefulSetDefaults,
 } from './workload-defaults.ts';
 import { validateLongRunning, validateSelectorAndTemplate } from './workload-rules.ts';
-import { claimWarnings, nameWarnings, warningsOfEach } from '../warnings.ts';
+import { claimWarnings, nameWarnings } from '../warnings.ts';
 
 function validateDeployment(object: Deployment): FieldError[] {
   const deployment = object.spec;
@@ -328,7 +329,7 @@ export const statefulSetStrategy = workload<StatefulSet>(setStatefulSetDefaults,
   validateUpdate: validateStatefulSetUpdate,
   warnings: (set) => [
     ...templateWarnings(set),
-    ...warningsOfEach('spec.volumeClaimTemplates', set.spec?.volumeClaimTemplates, (path, { spec }) =>
+    ...eachOf('spec.volumeClaimTemplates', set.spec?.volumeClaimTemplates, (path, { spec }) =>
       claimWarnings(path, spec),
     ),
     ...((set.spec?.revisionHistoryLimit ?? 0) < 0

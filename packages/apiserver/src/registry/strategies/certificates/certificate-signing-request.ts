@@ -1,5 +1,5 @@
-import { fieldDuplicate, fieldInvalid, fieldRequired, pushAll, type FieldError, type Unvalidated } from '@naru/api';
-import { optionalOneOf, validateSignerName } from '@naru/api/rules';
+import { fieldInvalid, fieldRequired, pushAll, type FieldError, type Unvalidated } from '@naru/api';
+import { optionalOneOf, unique, validateSignerName } from '@naru/api/rules';
 import { requestProblem } from '@naru/component';
 import { keepAllButStatus } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
@@ -70,8 +70,7 @@ export const csrStrategy: Strategy = {
     const seen = new Set<string>();
     for (const [i, usage] of usages.entries()) {
       pushAll(errors, optionalOneOf(`spec.usages[${i}]`, usage, keyUsages));
-      if (seen.has(usage)) errors.push(fieldDuplicate(`spec.usages[${i}]`, usage));
-      seen.add(usage);
+      pushAll(errors, unique(`spec.usages[${i}]`, usage, seen));
     }
     pushAll(errors, validateSignerName('spec.signerName', signerName));
     if (expirationSeconds !== undefined && expirationSeconds < CSR_EXPIRATION_SECONDS_MIN)

@@ -1,6 +1,5 @@
 /** The `status` and `approval` subresources of a CertificateSigningRequest. Signers write the first, approvers the second. */
 import {
-  fieldDuplicate,
   fieldForbidden,
   fieldInvalid,
   pushAll,
@@ -8,7 +7,7 @@ import {
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
-import { oneOf, required } from '@naru/api/rules';
+import { oneOf, required, unique } from '@naru/api/rules';
 import { certificatesIn, pemBlocks } from '@naru/component';
 import { conditionStatuses } from '../conditions.ts';
 import { statusOf } from '../spec-of.ts';
@@ -62,8 +61,7 @@ export function validateApproval(object: UnstructuredObject, old: UnstructuredOb
       ...required(`${path}.type`, type),
       ...oneOf(`${path}.status`, status, outcomes.includes(type) ? ['True'] : conditionStatuses),
     ]);
-    if (seen.has(type)) errors.push(fieldDuplicate(`${path}.type`, type));
-    seen.add(type);
+    pushAll(errors, unique(`${path}.type`, type, seen));
     if (decisions.includes(type) && decisions.every((each) => seen.has(each)))
       errors.push(fieldInvalid(`${path}.type`, type, 'Approved and Denied conditions are mutually exclusive'));
   }

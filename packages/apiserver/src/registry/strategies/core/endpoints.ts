@@ -1,13 +1,12 @@
 import { fieldRequired, pushAll, type Endpoints, type FieldError } from '@naru/api';
-import { dnsLabel, dnsSubdomain, endpointAddress, labelName, oneOf, portNumber } from '@naru/api/rules';
+import { dnsLabel, dnsSubdomain, eachOf, endpointAddress, labelName, oneOf, portNumber } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setEndpointsDefaults } from './defaults.ts';
 import { protocols } from '../networking/protocols.ts';
-import { ipWarnings, warningsOfEach } from '../warnings.ts';
+import { ipWarnings } from '../warnings.ts';
 
 function validateEndpoints(object: Endpoints): FieldError[] {
-  return (object.subsets ?? []).flatMap((subset, i) => {
-    const path = `subsets[${i}]`;
+  return eachOf('subsets', object.subsets, (path, subset) => {
     const { addresses = [], notReadyAddresses = [], ports = [] } = subset;
     const errors: FieldError[] = [];
     if (addresses.length === 0 && notReadyAddresses.length === 0)
@@ -38,9 +37,9 @@ export const endpointsStrategy: Strategy<Endpoints> = {
   warnings: ({ metadata, subsets }) =>
     metadata.labels?.['endpoints.kubernetes.io/managed-by'] === 'endpoint-controller'
       ? []
-      : warningsOfEach('subsets', subsets, (path, subset) =>
+      : eachOf('subsets', subsets, (path, subset) =>
           (['addresses', 'notReadyAddresses'] as const).flatMap((field) =>
-            warningsOfEach(`${path}.${field}`, subset[field], (at, { ip }) => ipWarnings(`${at}.ip`, ip)),
+            eachOf(`${path}.${field}`, subset[field], (at, { ip }) => ipWarnings(`${at}.ip`, ip)),
           ),
         ),
 };

@@ -1,5 +1,5 @@
-import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, pushAll, type FieldError } from '@naru/api';
-import { labelName, quantityAt, validateContainerResourceName } from '@naru/api/rules';
+import { fieldForbidden, fieldInvalid, fieldRequired, pushAll, type FieldError } from '@naru/api';
+import { eachOf, labelName, quantityAt, unique, validateContainerResourceName } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setLimitRangeDefaults } from './defaults.ts';
 import { specOf } from '../spec-of.ts';
@@ -26,14 +26,12 @@ export const limitRangeStrategy: Strategy = {
   validate(object) {
     const { limits = [] } = specOf<{ limits: LimitItem[] }>(object);
     const types = new Set<string>();
-    return limits.flatMap((limit, i) => {
-      const path = `spec.limits[${i}]`;
+    return eachOf('spec.limits', limits, (path, limit) => {
       const type = limit.type ?? '';
       const errors: FieldError[] = labelName(`${path}.type`, type);
       if (errors.length === 0 && !type.includes('/') && !limitTypes.includes(type))
         errors.push(fieldInvalid(`${path}.type`, type, 'must be a standard limit type or fully qualified'));
-      if (types.has(type)) errors.push(fieldDuplicate(`${path}.type`, type));
-      types.add(type);
+      pushAll(errors, unique(`${path}.type`, type, types));
       if (type === 'Pod')
         for (const field of ['default', 'defaultRequest'] as const)
           if (limit[field] !== undefined)

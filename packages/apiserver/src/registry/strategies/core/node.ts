@@ -12,7 +12,7 @@ import type { Strategy, StrategyContext } from '../../strategy.ts';
 import { setNodeDefaults } from './defaults.ts';
 import { copyFields } from '../copy-fields.ts';
 import { statusOf } from '../spec-of.ts';
-import { cidrWarnings, warningsOfEach } from '../warnings.ts';
+import { cidrWarnings } from '../warnings.ts';
 
 type NodeStatus = NonNullable<Node['status']>;
 
@@ -110,7 +110,7 @@ export const nodeStrategy: Strategy<Node> = {
     ...(spec?.externalID === undefined
       ? []
       : ['spec.externalID: this field is deprecated, and is unused by Kubernetes']),
-    ...warningsOfEach('spec.podCIDRs', spec?.podCIDRs, cidrWarnings),
+    ...eachOf('spec.podCIDRs', spec?.podCIDRs, cidrWarnings),
   ],
   selectableFields: { 'spec.unschedulable': (object) => String(nodeOf(object).unschedulable ?? false) },
 };

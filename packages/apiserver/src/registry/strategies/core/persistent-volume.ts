@@ -14,6 +14,7 @@ import {
 } from '@naru/api';
 import {
   dnsSubdomain,
+  eachOf,
   immutable,
   immutableMessage,
   optionalOneOf,
@@ -25,13 +26,7 @@ import type { Strategy } from '../../strategy.ts';
 import { setPersistentVolumeDefaults } from './defaults.ts';
 import { copyFields } from '../copy-fields.ts';
 import { sourcesOf, validateSource } from './persistent-volume-sources.ts';
-import {
-  annotationWarnings,
-  nodeExpressionWarnings,
-  storageClassAnnotation,
-  volumeTypeWarnings,
-  warningsOfEach,
-} from '../warnings.ts';
+import { annotationWarnings, nodeExpressionWarnings, storageClassAnnotation, volumeTypeWarnings } from '../warnings.ts';
 
 type VolumeSpec = Unvalidated<'V1PersistentVolumeSpec'>;
 
@@ -177,7 +172,7 @@ function warnings({ metadata, spec = {} }: PersistentVolume): string[] {
           'spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended approach is to use dynamic provisioning.',
         ]
       : []),
-    ...warningsOfEach('spec.nodeAffinity.required.nodeSelectorTerms', terms, nodeExpressionWarnings),
+    ...eachOf('spec.nodeAffinity.required.nodeSelectorTerms', terms, nodeExpressionWarnings),
     // Upstream warns about these two only in pods.
     ...volumeTypeWarnings(
       'spec',

@@ -3,7 +3,6 @@ import {
   fieldRequired,
   finalTerminationsOf,
   initAndRegularContainers,
-  fieldDuplicate,
   fieldForbidden,
   fieldInvalid,
   fieldNotSupported,
@@ -17,9 +16,11 @@ import {
 import {
   dnsLabel,
   dnsSubdomain,
+  eachOf,
   immutable,
   ipAddress,
   labelName,
+  unique,
   validatePodAnnotations,
   validatePodAnnotationsUpdate,
 } from '@naru/api/rules';
@@ -115,13 +116,11 @@ function validateClaimStatuses({ spec, status }: Pod): FieldError[] {
   if (status?.resourceClaimStatuses === undefined) return [];
   const claims = new Set(spec?.resourceClaims?.map(({ name }) => name));
   const seen = new Set<string>();
-  return status.resourceClaimStatuses.flatMap(({ name, resourceClaimName }, i) => {
-    const at = `status.resourceClaimStatuses[${i}]`;
+  return eachOf('status.resourceClaimStatuses', status.resourceClaimStatuses, (at, { name, resourceClaimName }) => {
     const errors = resourceClaimName === undefined ? [] : dnsSubdomain(`${at}.resourceClaimName`, resourceClaimName);
     if (!claims.has(name))
       errors.push(fieldInvalid(`${at}.name`, name, 'must match the name of an entry in `spec.resourceClaims`'));
-    if (seen.has(name)) errors.push(fieldDuplicate(`${at}.name`, name));
-    seen.add(name);
+    pushAll(errors, unique(`${at}.name`, name, seen));
     return errors;
   });
 }
@@ -157,8 +156,7 @@ function validateExtendedResourceClaim({ spec, status }: Pod): FieldError[] {
       );
     pushAll(errors, dnsLabel(`${at}.requestName`, requestName));
     const key = `${containerName}/${resourceName}/${requestName}`;
-    if (seen.has(key)) errors.push(fieldDuplicate(at, key));
-    seen.add(key);
+    pushAll(errors, unique(at, key, seen));
   }
   return errors;
 }
@@ -195,8 +193,7 @@ function validateResourcesStatus(path: string, status: ContainerStatus, { spec }
     for (const [j, { resourceID, health = '' }] of resources.entries()) {
       const at = `${path}[${i}].resources[${j}]`;
       if (!healths.includes(health)) errors.push(fieldNotSupported(`${at}.health`, health, healths));
-      if (ids.has(resourceID)) errors.push(fieldDuplicate(`${at}.resourceID`, resourceID));
-      ids.add(resourceID);
+      pushAll(errors, unique(`${at}.resourceID`, resourceID, ids));
     }
     return errors;
   });

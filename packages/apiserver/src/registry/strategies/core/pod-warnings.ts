@@ -2,7 +2,7 @@
  * Warnings for pod and pod template settings that are valid but probably unintended (k8s.io/kubernetes/pkg/api/pod/warnings.go).
  */
 import { isValidLabelValue, type Container, type PodSpec, type PodTemplateSpec } from '@naru/api';
-import { appArmorPrefix } from '@naru/api/rules';
+import { appArmorPrefix, eachOf } from '@naru/api/rules';
 import {
   annotationWarnings,
   claimWarnings,
@@ -11,7 +11,6 @@ import {
   nodeExpressionWarnings,
   nodeLabelWarnings,
   volumeTypeWarnings,
-  warningsOfEach,
 } from '../warnings.ts';
 
 const byteResources = ['memory', 'ephemeral-storage'];
@@ -67,7 +66,7 @@ export function podWarnings(path: string, template: Partial<PodTemplateSpec> | u
       ({ name }) => name,
       (i, name) => `${at}.imagePullSecrets[${i}].name: duplicate name "${name}"`,
     ),
-    ...warningsOfEach(`${at}.imagePullSecrets`, spec.imagePullSecrets, (each, { name = '' }) =>
+    ...eachOf(`${at}.imagePullSecrets`, spec.imagePullSecrets, (each, { name = '' }) =>
       name === '' ? [`${each}.name: invalid empty name ""`] : [],
     ),
     ...fractionalBytes(`${at}.overhead`, spec.overhead, byteResources),
@@ -77,8 +76,8 @@ export function podWarnings(path: string, template: Partial<PodTemplateSpec> | u
       ? [`${at}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1`]
       : []),
     ...affinityWarnings(at, spec),
-    ...warningsOfEach(`${at}.dnsConfig.nameservers`, spec.dnsConfig?.nameservers, ipWarnings),
-    ...warningsOfEach(`${at}.hostAliases`, spec.hostAliases, (each, { ip }) => ipWarnings(`${each}.ip`, ip)),
+    ...eachOf(`${at}.dnsConfig.nameservers`, spec.dnsConfig?.nameservers, ipWarnings),
+    ...eachOf(`${at}.hostAliases`, spec.hostAliases, (each, { ip }) => ipWarnings(`${each}.ip`, ip)),
   ];
 }
 
@@ -104,25 +103,21 @@ function topologyWarnings(at: string, spec: PodSpec): string[] {
   const affinity = `${at}.affinity.nodeAffinity`;
   return [
     ...Object.keys(spec.nodeSelector ?? {}).flatMap((key) => nodeLabelWarnings(`${at}.nodeSelector[${key}]:`, key)),
-    ...warningsOfEach(
+    ...eachOf(
       `${affinity}.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms`,
       required?.nodeSelectorTerms,
       nodeExpressionWarnings,
     ),
-    ...warningsOfEach(
-      `${affinity}.preferredDuringSchedulingIgnoredDuringExecution`,
-      preferred,
-      (path, { preference }) => [
-        ...nodeExpressionWarnings(`${path}.preference`, preference),
-        // Validation checks the values of required terms only.
-        ...warningsOfEach(`${path}.preference.matchExpressions`, preference?.matchExpressions, (each, { values }) =>
-          warningsOfEach(`${each}.values`, values, (place, value) =>
-            isValidLabelValue(value).map((problem) => `${place}: ${value} is invalid, ${problem}`),
-          ),
+    ...eachOf(`${affinity}.preferredDuringSchedulingIgnoredDuringExecution`, preferred, (path, { preference }) => [
+      ...nodeExpressionWarnings(`${path}.preference`, preference),
+      // Validation checks the values of required terms only.
+      ...eachOf(`${path}.preference.matchExpressions`, preference?.matchExpressions, (each, { values }) =>
+        eachOf(`${each}.values`, values, (place, value) =>
+          isValidLabelValue(value).map((problem) => `${place}: ${value} is invalid, ${problem}`),
         ),
-      ],
-    ),
-    ...warningsOfEach(`${at}.topologySpreadConstraints`, spec.topologySpreadConstraints, (path, each) => [
+      ),
+    ]),
+    ...eachOf(`${at}.topologySpreadConstraints`, spec.topologySpreadConstraints, (path, each) => [
       ...nodeLabelWarnings(`${path}.topologyKey: ${each.topologyKey} is`, each.topologyKey),
       ...(each.labelSelector === undefined ? [noPod(path)] : []),
     ]),

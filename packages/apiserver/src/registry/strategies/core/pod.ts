@@ -18,6 +18,7 @@ import {
 } from '@naru/api';
 import {
   copyAppArmorAnnotations,
+  eachOf,
   mergeLabelKeys,
   validateNewPod,
   validatePod,
@@ -28,7 +29,7 @@ import { copyFields } from '../copy-fields.ts';
 import { statusLists, syncPodIPs, validatePodStatusUpdate } from './pod-status.ts';
 import { podWarnings } from './pod-warnings.ts';
 import { ephemeralContainersStrategy, resizeStrategy } from './pod-subresources.ts';
-import { ipWarnings, nameWarnings, warningsOfEach } from '../warnings.ts';
+import { ipWarnings, nameWarnings } from '../warnings.ts';
 
 const asPod = (object: UnstructuredObject): Pod => object;
 const emptySpec: PodSpec = { containers: [] };
@@ -244,7 +245,7 @@ export const podStrategy: Strategy = {
   warnings: (object, old) => (old === undefined ? [...nameWarnings(object, old), ...podWarnings('', object)] : []),
   statusWarnings: (object) =>
     (['podIPs', 'hostIPs'] as const).flatMap((field) =>
-      warningsOfEach(`status.${field}`, asPod(object).status?.[field], (path, { ip }) => ipWarnings(`${path}.ip`, ip)),
+      eachOf(`status.${field}`, asPod(object).status?.[field], (path, { ip }) => ipWarnings(`${path}.ip`, ip)),
     ),
   gracePeriodSeconds(object, requested) {
     const { spec, status } = asPod(object);

@@ -1,5 +1,6 @@
 import type { Service } from '@naru/api';
-import { cidrWarnings, ipWarnings, warningsOfEach } from '../warnings.ts';
+import { eachOf } from '@naru/api/rules';
+import { cidrWarnings, ipWarnings } from '../warnings.ts';
 
 const TOPOLOGY_HINTS = 'service.kubernetes.io/topology-aware-hints';
 
@@ -14,17 +15,17 @@ export function serviceWarnings({ metadata, spec = {} }: Service): string[] {
       metadata.annotations?.[TOPOLOGY_HINTS] !== undefined,
       `annotation ${TOPOLOGY_HINTS} is deprecated, please use service.kubernetes.io/topology-mode instead`,
     ),
-    ...warningsOfEach('spec.clusterIPs', spec.clusterIPs, ipWarnings),
+    ...eachOf('spec.clusterIPs', spec.clusterIPs, ipWarnings),
     ...when(isHeadless && spec.loadBalancerIP !== undefined, 'spec.loadBalancerIP is ignored for headless services'),
     ...when(isHeadless && hasExternalIps, 'spec.externalIPs is ignored for headless services'),
     ...when(isHeadless && spec.sessionAffinity !== 'None', 'spec.SessionAffinity is ignored for headless services'),
-    ...warningsOfEach('spec.externalIPs', spec.externalIPs, ipWarnings),
+    ...eachOf('spec.externalIPs', spec.externalIPs, ipWarnings),
     ...when(
       hasExternalIps && !isHeadless && !isExternalName,
       'spec.externalIPs is deprecated and may no longer be implemented in some clusters',
     ),
     ...ipWarnings('spec.loadBalancerIP', spec.loadBalancerIP),
-    ...warningsOfEach('spec.loadBalancerSourceRanges', spec.loadBalancerSourceRanges, cidrWarnings),
+    ...eachOf('spec.loadBalancerSourceRanges', spec.loadBalancerSourceRanges, cidrWarnings),
     ...when(isExternalName && hasExternalIps, 'spec.externalIPs is ignored when spec.type is "ExternalName"'),
     ...when(
       !isExternalName && spec.externalName !== undefined,

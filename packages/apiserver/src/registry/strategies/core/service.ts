@@ -16,6 +16,7 @@ import {
   cidr,
   dnsLabel,
   dnsSubdomain,
+  eachOf,
   endpointAddress,
   immutableMessage,
   invalidAll,
@@ -26,6 +27,7 @@ import {
   optionalOneOf,
   portNumber,
   portNumberOrName,
+  unique,
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setServiceDefaults } from './defaults.ts';
@@ -56,8 +58,7 @@ function validateService(object: Service): FieldError[] {
     ...validateSessionAffinity(spec),
     ...labelsOf('spec.selector', spec.selector),
   ]);
-  for (const [i, address] of (spec.externalIPs ?? []).entries())
-    pushAll(errors, endpointAddress(`spec.externalIPs[${i}]`, address));
+  pushAll(errors, eachOf('spec.externalIPs', spec.externalIPs, endpointAddress));
   pushAll(errors, [
     ...oneOf('spec.type', spec.type, serviceTypes),
     ...validatePorts(spec),
@@ -169,8 +170,7 @@ function validatePort(path: string, port: ServicePort, needsName: boolean, names
     if (needsName) errors.push(fieldRequired(`${path}.name`));
   } else {
     pushAll(errors, dnsLabel(`${path}.name`, name));
-    if (names.has(name)) errors.push(fieldDuplicate(`${path}.name`, name));
-    names.add(name);
+    pushAll(errors, unique(`${path}.name`, name, names));
   }
   if (port.appProtocol !== undefined) pushAll(errors, labelName(`${path}.appProtocol`, port.appProtocol));
   pushAll(errors, [
@@ -238,8 +238,7 @@ function validateStatus(object: Service): FieldError[] {
   const { ingress = [] } = object.status?.loadBalancer ?? {};
   if (specOf(object).type !== 'LoadBalancer')
     return ingress.length === 0 ? [] : [fieldForbidden(path, "may only be used when `spec.type` is 'LoadBalancer'")];
-  return ingress.flatMap(({ ip = '', ipMode, hostname = '' }, i) => {
-    const at = `${path}[${i}]`;
+  return eachOf(path, ingress, (at, { ip = '', ipMode, hostname = '' }) => {
     const errors = ip === '' ? [] : ipAddress(`${at}.ip`, ip);
     if (ip === '' && ipMode !== undefined)
       errors.push(fieldForbidden(`${at}.ipMode`, 'may not be specified when `ip` is not set'));

@@ -1,6 +1,5 @@
 import {
   equalJson,
-  fieldDuplicate,
   fieldInvalid,
   fieldRequired,
   isDns1123Subdomain,
@@ -25,6 +24,7 @@ import {
   maxItems,
   oneOf,
   tooMany,
+  unique,
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setEndpointSliceDefaults } from '../core/defaults.ts';
@@ -64,8 +64,7 @@ function validateEndpointSlice(object: EndpointSlice): FieldError[] {
     const path = `ports[${i}]`;
     if (appProtocol !== undefined) pushAll(errors, labelName(`${path}.appProtocol`, appProtocol));
     if (name !== '') pushAll(errors, dnsLabel(`${path}.name`, name));
-    if (names.has(name)) errors.push(fieldDuplicate(`${path}.name`, name));
-    names.add(name);
+    pushAll(errors, unique(`${path}.name`, name, names));
     pushAll(errors, oneOf(`${path}.protocol`, protocol, protocols));
   }
   return errors;

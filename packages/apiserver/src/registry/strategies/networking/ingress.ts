@@ -46,8 +46,7 @@ function validateIngress(object: UnstructuredObject): FieldError[] {
     if (host !== '') pushAll(errors, validateHost(`${path}.host`, host));
     if (http === undefined) continue;
     if ((http.paths ?? []).length === 0) errors.push(fieldRequired(`${path}.http.paths`));
-    for (const [j, each] of (http.paths ?? []).entries())
-      pushAll(errors, validateIngressPath(`${path}.http.paths[${j}]`, each));
+    pushAll(errors, eachOf(`${path}.http.paths`, http.paths, validateIngressPath));
   }
   for (const [i, { hosts = [] }] of (spec.tls ?? []).entries())
     for (const [j, host] of hosts.entries()) pushAll(errors, validateHost(`spec.tls[${i}].hosts[${j}]`, host));

@@ -11,6 +11,7 @@ import {
 } from '@naru/api';
 import {
   cidr,
+  eachOf,
   isStrictSubset,
   optionalOneOf,
   portNumber,
@@ -18,7 +19,7 @@ import {
   validateLabelSelector,
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { cidrWarnings, warningsOfEach } from '../warnings.ts';
+import { cidrWarnings } from '../warnings.ts';
 
 type PolicyPort = Unvalidated<'V1NetworkPolicyPort'>;
 type PolicyPeer = Unvalidated<'V1NetworkPolicyPeer'>;
@@ -31,9 +32,9 @@ interface NetworkPolicySpec {
 }
 
 const peerWarnings = (path: string, peers: readonly Model<'V1NetworkPolicyPeer'>[] | undefined): string[] =>
-  warningsOfEach(path, peers, (at, { ipBlock }) => [
+  eachOf(path, peers, (at, { ipBlock }) => [
     ...cidrWarnings(`${at}.ipBlock.cidr`, ipBlock?.cidr),
-    ...warningsOfEach(`${at}.ipBlock.except`, ipBlock?.except, cidrWarnings),
+    ...eachOf(`${at}.ipBlock.except`, ipBlock?.except, cidrWarnings),
   ]);
 
 export const networkPolicyStrategy: Strategy<NetworkPolicy> = {
@@ -59,8 +60,8 @@ export const networkPolicyStrategy: Strategy<NetworkPolicy> = {
     return errors;
   },
   warnings: ({ spec }) => [
-    ...warningsOfEach('spec.ingress', spec?.ingress, (path, { from }) => peerWarnings(`${path}.from`, from)),
-    ...warningsOfEach('spec.egress', spec?.egress, (path, { to }) => peerWarnings(`${path}.to`, to)),
+    ...eachOf('spec.ingress', spec?.ingress, (path, { from }) => peerWarnings(`${path}.from`, from)),
+    ...eachOf('spec.egress', spec?.egress, (path, { to }) => peerWarnings(`${path}.to`, to)),
   ],
 };
 
@@ -106,8 +107,7 @@ function validateIpBlock(
   if (outer === '') return [fieldRequired(`${path}.cidr`)];
   const errors = cidr(`${path}.cidr`, outer);
   if (errors.length > 0) return errors;
-  return except.flatMap((inner, i) => {
-    const at = `${path}.except[${i}]`;
+  return eachOf(`${path}.except`, except, (at, inner) => {
     return isStrictSubset(inner, outer) === false
       ? [fieldInvalid(at, inner, 'must be a strict subset of `cidr`')]
       : cidr(at, inner);

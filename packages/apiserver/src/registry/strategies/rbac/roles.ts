@@ -10,7 +10,7 @@ import {
   type UnstructuredObject,
   type Unvalidated,
 } from '@naru/api';
-import { dnsSubdomain, invalidAll, validateLabelSelector } from '@naru/api/rules';
+import { dnsSubdomain, eachOf, invalidAll, validateLabelSelector } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 
 const group = 'rbac.authorization.k8s.io';
@@ -68,8 +68,7 @@ export const clusterRoleStrategy: Strategy = {
           'at least one clusterRoleSelector required if aggregationRule is non-nil',
         ),
       );
-    for (const [i, selector] of selectors.entries())
-      pushAll(errors, validateLabelSelector(`aggregationRule.clusterRoleSelectors[${i}]`, selector));
+    pushAll(errors, eachOf('aggregationRule.clusterRoleSelectors', selectors, validateLabelSelector));
     return errors;
   },
   allowCreateOnUpdate: true,

@@ -10,7 +10,7 @@ import {
 } from '@naru/api';
 import { duplicates, eachOf, immutable, labelName, maxBytes, optionalOneOf } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { nodeLabelWarnings, warningsOfEach } from '../warnings.ts';
+import { nodeLabelWarnings } from '../warnings.ts';
 
 const PARAMETERS_MAX = 512;
 const PARAMETERS_BYTES_MAX = 256 * 1024;
@@ -77,8 +77,8 @@ export const storageClassStrategy: Strategy<StorageClass> = {
     ),
   ],
   warnings: ({ allowedTopologies }) =>
-    warningsOfEach('allowedTopologies', allowedTopologies, (path, { matchLabelExpressions }) =>
-      warningsOfEach(`${path}.matchLabelExpressions`, matchLabelExpressions, (at, { key }) =>
+    eachOf('allowedTopologies', allowedTopologies, (path, { matchLabelExpressions }) =>
+      eachOf(`${path}.matchLabelExpressions`, matchLabelExpressions, (at, { key }) =>
         nodeLabelWarnings(`${at}.key:`, key),
       ),
     ),
