@@ -2,6 +2,7 @@
 import { access, constants } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import {
+  blameFlagAsync,
   changedFlags,
   DynamicTls,
   invalidArgument,
@@ -567,7 +568,7 @@ async function readAudit(flags: ApiserverFlags): Promise<ApiserverConfig['audit'
     path === '' ? undefined : parseAuditPolicy(text),
   );
   if (policy === undefined) return undefined;
-  await readFiles('audit-log-path', async () => await ensureLogFile(path));
+  await blameFlagAsync('audit-log-path', async () => await ensureLogFile(path));
   const log = {
     path,
     maxAgeDays: flags['audit-log-maxage'],
@@ -597,7 +598,7 @@ async function readCertDir(flags: ApiserverFlags): Promise<DynamicTls | undefine
   if (dir === '') return undefined;
   const { certificateIn } = await import('./cert-dir.ts');
   const hosts = { address: advertiseAddressOf(flags), serviceRanges: flags['service-cluster-ip-range'] };
-  return await readFiles('cert-dir', async () => await certificateIn(dir, hosts));
+  return await blameFlagAsync('cert-dir', async () => await certificateIn(dir, hosts));
 }
 
 /** With a shared CA and no allowed names, every client could act as the front proxy, and so as any user. */
@@ -654,21 +655,13 @@ async function largeObjectsOf(flags: ApiserverFlags): Promise<ApiserverConfig['l
   const { 'large-object-dir': dir = '', 'large-object-quota-bytes': bytesMax } = flags;
   if (dir === '' && bytesMax > 0) throw new UsageError('--large-object-quota-bytes needs --large-object-dir');
   if (dir === '') return undefined;
-  await readFiles('large-object-dir', async () => await access(`${dir}/`, constants.W_OK));
+  await blameFlagAsync('large-object-dir', async () => await access(`${dir}/`, constants.W_OK));
   return { dir, bytesMax };
 }
 
 async function readOptional(flag: string, path: string | undefined): Promise<string | undefined> {
   if (path === undefined || path === '') return undefined;
-  return await readFiles(flag, async () => readAsciiText(path));
-}
-
-async function readFiles<T>(flag: string, read: () => Promise<T>): Promise<T> {
-  try {
-    return await read();
-  } catch (error) {
-    throw new UsageError(`--${flag}: ${(error as Error).message}`);
-  }
+  return await blameFlagAsync(flag, async () => readAsciiText(path));
 }
 
 /** @throws UsageError */

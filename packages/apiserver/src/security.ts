@@ -1,6 +1,7 @@
 /** Builds authentication, authorization and admission from the configuration. */
 import { createPublicKey } from 'node:crypto';
 import {
+  blameFlag,
   CertificateAuthority,
   parseServiceAccountKey,
   parseServiceAccountPublicKeys,
@@ -133,8 +134,10 @@ export function createIdentity(
   const signing =
     signingKey === undefined
       ? undefined
-      : readKey(signingKey, parseServiceAccountKey, 'service-account-signing-key-file');
-  const publicKeys = keys.flatMap((key) => readKey(key, parseServiceAccountPublicKeys, 'service-account-key-file'));
+      : blameFlag('service-account-signing-key-file', () => parseServiceAccountKey(signingKey));
+  const publicKeys = keys.flatMap((key) =>
+    blameFlag('service-account-key-file', () => parseServiceAccountPublicKeys(key)),
+  );
   const [issuer] = issuers;
   const tokens = new ServiceAccountTokens({
     issuers,
@@ -231,18 +234,5 @@ function requestHeaderOf({ requestHeader }: ApiserverConfig): Partial<Authentica
 }
 
 function readAuthority(ca: DynamicTls | undefined, flag: string): CertificateAuthority | undefined {
-  if (ca === undefined) return undefined;
-  try {
-    return new CertificateAuthority(ca);
-  } catch (error) {
-    throw new UsageError(`--${flag}: ${(error as Error).message}`);
-  }
-}
-
-function readKey<T>(pem: string, read: (pem: string) => T, flag: string): T {
-  try {
-    return read(pem);
-  } catch (error) {
-    throw new UsageError(`--${flag}: ${(error as Error).message}`);
-  }
+  return ca === undefined ? undefined : blameFlag(flag, () => new CertificateAuthority(ca));
 }

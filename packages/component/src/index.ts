@@ -83,6 +83,8 @@ export { systemEnvironment, type Environment } from './process/environment.ts';
 export { featureGateFlags, parseFeatureGates, warnOfIgnoredGates } from './process/feature-gates.ts';
 export { invalidArgument, parseBindAddress, parseCidrFlag, parseIpFlag } from './process/flag-values.ts';
 export {
+  blameFlag,
+  blameFlagAsync,
   changedFlags,
   flagValues,
   givenFlags,

@@ -1,4 +1,4 @@
-import { messageOf, parseDuration, readAsciiText, readBytes, UsageError } from '@naru/component';
+import { blameFlagAsync, parseDuration, readAsciiText, readBytes, UsageError } from '@naru/component';
 import { isSignMethod, SignedTokens, type SignMethod } from './server/signed-tokens.ts';
 
 /** The parsed value of --auth-token: etcd's simple tokens, or JWTs with their key files. */
@@ -53,14 +53,12 @@ export async function readJwtOptions(text: string): Promise<JwtOptions | undefin
     // An HMAC key is the file's bytes; the others are PEM.
     return flag.method.startsWith('HS') ? await readBytes(file) : Buffer.from(readAsciiText(file));
   };
-  try {
+  return await blameFlagAsync(`auth-token ${text}`, async () => {
     const { method, ttlSeconds } = flag;
     const [publicKey, privateKey] = [await read(flag.publicKeyFile), await read(flag.privateKeyFile)];
     const options = { method, ttlSeconds, publicKey, privateKey };
     // oxlint-disable-next-line no-new -- the constructor checks that the keys fit the method
     new SignedTokens({ ...options, nowSeconds: () => 0 });
     return options;
-  } catch (error) {
-    throw new UsageError(`--auth-token ${text}: ${messageOf(error)}`);
-  }
+  });
 }

@@ -1,5 +1,6 @@
 /** Flags for bootstrap tokens, OpenID Connect and the token authentication webhook. */
 import {
+  blameFlag,
   certificatesOf,
   changedFlags,
   readAsciiText,
@@ -136,11 +137,9 @@ async function readOidc(flags: Values): Promise<OidcOptions | undefined> {
 /** An empty file is an error, because the host's CAs would be trusted instead. */
 function readCa(path: string): string | undefined {
   if (path === '') return undefined;
-  try {
+  return blameFlag('oidc-ca-file', () => {
     const ca = readAsciiText(path);
     certificatesOf(ca);
     return ca;
-  } catch (error) {
-    throw new UsageError(`--oidc-ca-file: ${(error as Error).message}`);
-  }
+  });
 }

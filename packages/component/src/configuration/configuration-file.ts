@@ -1,5 +1,5 @@
 /** Strict decoding and hot reloading of configuration files, such as those of apiserver.config.k8s.io. */
-import { UsageError } from '../process/flags.ts';
+import { blameFlag, blameFlagAsync, UsageError } from '../process/flags.ts';
 import type { Logger } from '../process/logger.ts';
 import { realTime, type Clock } from '../time/clock.ts';
 import type { NamedSchema } from './json-schema.ts';
@@ -29,7 +29,7 @@ export function decodeDocument(
   text: string,
   { flag, kind, apiVersions = [] }: ConfigurationType,
 ): Record<string, unknown> {
-  const { value, duplicates } = wrapDecodeErrors(flag, () => decodeYaml(text));
+  const { value, duplicates } = blameFlag(flag, () => decodeYaml(text));
   const [duplicate] = duplicates;
   if (duplicate !== undefined) throw new UsageError(`--${flag}: strict decoding error: yaml: ${duplicate}`);
   if (value === undefined || value === null) throw new UsageError(`--${flag}: the file is empty`);
@@ -67,19 +67,7 @@ export async function loadConfigurationFile<T>(
 
 /** Reads the file that a flag names. @throws UsageError. */
 export async function readConfigurationFile(flag: string, path: string): Promise<ConfigurationFile> {
-  try {
-    return { path, text: await readText(path) };
-  } catch (error) {
-    throw new UsageError(`--${flag}: ${(error as Error).message}`);
-  }
-}
-
-function wrapDecodeErrors<T>(flag: string, decode: () => T): T {
-  try {
-    return decode();
-  } catch (error) {
-    throw new UsageError(`--${flag}: ${(error as Error).message}`);
-  }
+  return { path, text: await blameFlagAsync(flag, async () => await readText(path)) };
 }
 
 /**

@@ -1,4 +1,5 @@
 import { parseGoDurationMs as parseDuration } from '@naru/api/go-duration';
+import { messageOf } from '../message-of.ts';
 
 /**
  * Each component has one flag table, which drives argv parsing, `--help` and docs/reference/flags.md. Names, syntax and defaults follow
@@ -44,6 +45,24 @@ export type FlagValues<T extends FlagTable> = {
 /** A flag or configuration that the user must correct; `main` prints the message and exits 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
+}
+
+/** Runs `read`, and reports its failure as a UsageError about the flag. */
+export function blameFlag<T>(flag: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new UsageError(`--${flag}: ${messageOf(error)}`);
+  }
+}
+
+/** The asynchronous form of `blameFlag`. */
+export async function blameFlagAsync<T>(flag: string, read: () => Promise<T>): Promise<T> {
+  try {
+    return await read();
+  } catch (error) {
+    throw new UsageError(`--${flag}: ${messageOf(error)}`);
+  }
 }
 
 export { parseDuration };
