@@ -16,6 +16,7 @@ import {
 import {
   DynamicTls,
   RenewedConnections,
+  splitLines,
   systemClock,
   timeoutSignal,
   type Clock,
@@ -45,7 +46,6 @@ import type {
 } from './client.ts';
 import { parseList } from './list-parser.ts';
 import { MeasuredDispatcher } from './measured-dispatcher.ts';
-import { splitLines } from './split-lines.ts';
 
 /** The server for one request. Dispose of it when the request has ended. */
 export interface Route extends Disposable {

@@ -7,10 +7,9 @@ import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
 import { configMaps, isConflict, isGone, isNotFound, isStatusError, nodes, pods, type ConfigMap } from '@naru/api';
-import { silentLogger } from '@naru/component';
+import { silentLogger, splitLines } from '@naru/component';
 import { FakeApiServer, TestAuthority, VirtualClock } from '@naru/testkit';
 import { followKubeconfig, KubeconfigError, listAll, loadKubeconfig, RestClient } from '@naru/client';
-import { splitLines } from '../src/split-lines.ts';
 
 function configMap(name: string, data: Record<string, string> = {}): ConfigMap {
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace: 'default' }, data };

@@ -1,6 +1,5 @@
-import { Buffer } from 'node:buffer';
 import { PassThrough } from 'node:stream';
-import { messageOf, startTimeout } from '@naru/component';
+import { messageOf, splitLines, startTimeout } from '@naru/component';
 import type { Dispatcher } from 'undici';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { EtcdError } from '@naru/etcd';
@@ -14,7 +13,6 @@ const KEEP_ALIVE_MS = 10_000;
 const PING_AFTER_MS = 500;
 /** Maximum size of a response line, which can hold a whole revision's events and previous values in base64. */
 const LINE_BYTES_MAX = 256 * 1024 * 1024;
-const NEWLINE = 0x0a;
 
 interface WatchStreamOptions {
   readonly signal?: AbortSignal | undefined;
@@ -89,8 +87,12 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
       if (this.#abort.signal.aborted) return;
       const { endpoint, response } = await this.#open();
       keepAlive = this.#startKeepAlive();
-      for await (const line of linesOf(response.body, (reading) => this.#onReading(reading))) {
-        const message = JSON.parse(line.toString()) as { readonly result?: unknown };
+      const lines = splitLines(response.body, LINE_BYTES_MAX, {
+        onReading: (reading) => this.#onReading(reading),
+        tooLong: () => new EtcdError('protocol', { message: 'etcdclient: watch response too large' }),
+      });
+      for await (const line of lines) {
+        const message = JSON.parse(line) as { readonly result?: unknown };
         if (message.result === undefined) throw errorOf(message, response.statusCode);
         const decoded = decodeWatchResponse(message.result);
         const { clusterId } = decoded.header;
@@ -205,29 +207,5 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
       }
     }, tickMs);
     return timer.unref();
-  }
-}
-
-/** Splits a stream into lines. Calls `onReading(true)` before waiting for the next chunk, and `onReading(false)` on arrival. */
-async function* linesOf(body: AsyncIterable<Buffer>, onReading: (reading: boolean) => void): AsyncGenerator<Buffer> {
-  let parts: Buffer[] = [];
-  let length = 0;
-  for await (const chunk of body) {
-    onReading(false);
-    let start = 0;
-    for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, start)) {
-      const tail = chunk.subarray(start, end);
-      const line = parts.length === 0 ? tail : Buffer.concat([...parts, tail]);
-      parts = [];
-      length = 0;
-      start = end + 1;
-      if (line.length > 0) yield line;
-    }
-    if (start < chunk.length) {
-      parts.push(chunk.subarray(start));
-      length += chunk.length - start;
-      if (length > LINE_BYTES_MAX) throw new EtcdError('protocol', { message: 'etcdclient: watch response too large' });
-    }
-    onReading(true);
   }
 }
