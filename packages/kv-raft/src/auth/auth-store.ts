@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import type { ServerErrorCode } from '@naru/etcd';
 import { BinaryReader, BinaryWriter } from '../codec/binary.ts';
+import { ascending } from '../codec/order.ts';
 import type { KeyRange } from '../mvcc/operation.ts';
 import { readPermission, readText, writePermission, writeText, type AuthOperation } from './auth-operation.ts';
 import { KeySet, type Permission } from './permission.ts';
@@ -229,7 +230,9 @@ export class AuthStore {
       if (others.length === permissions.length) return 'permissionNotGranted';
       return this.#change(() => this.#roles.set(operation.role, others));
     }
-    const sorted = [...others, operation.permission].toSorted((a, b) => compare(a.key, b.key) || compare(a.end, b.end));
+    const sorted = [...others, operation.permission].toSorted(
+      (a, b) => ascending(a.key, b.key) || ascending(a.end, b.end),
+    );
     return this.#change(() => this.#roles.set(operation.role, sorted));
   }
 
@@ -259,8 +262,4 @@ export class AuthStore {
     }
     return rights;
   }
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }

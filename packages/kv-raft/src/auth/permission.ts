@@ -1,3 +1,4 @@
+import { ascending } from '../codec/order.ts';
 import { NO_END, type KeyRange } from '../mvcc/operation.ts';
 
 type PermissionType = 'READ' | 'WRITE' | 'READWRITE';
@@ -28,7 +29,7 @@ export class KeySet {
     const sorted = ranges
       .map(intervalOf)
       .filter(({ start, end }) => end === undefined || start < end)
-      .toSorted((a, b) => (a.start < b.start ? -1 : a.start > b.start ? 1 : 0));
+      .toSorted((a, b) => ascending(a.start, b.start));
     const merged: Interval[] = [];
     for (const next of sorted) {
       const last = merged.at(-1);

@@ -1,6 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeTree } from '@naru/node';
+import { ascending } from '../codec/order.ts';
 import { nodeDisk as disk } from '../disk/node-disk.ts';
 import { clusterIdOf, memberIdOf, Membership, type InitialMember } from '../driver/membership.ts';
 import { VersionArchive } from '../mvcc/version-archive.ts';
@@ -49,7 +50,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     options;
   const members = initialCluster
     .map((member) => ({ ...member, id: memberIdOf(member.peerUrls, initialClusterToken) }))
-    .toSorted((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
+    .toSorted((a, b) => ascending(a.id, b.id));
   const self = members.find((member) => member.name === name);
   if (self === undefined) throw new Error(`couldn't find local name "${name}" in the initial cluster configuration`);
   if (!(await isEmpty(dataDir))) throw new Error(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`);

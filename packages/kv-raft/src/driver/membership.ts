@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { ByteReader, ByteWriter } from '../codec/bytes.ts';
+import { ascending } from '../codec/order.ts';
 import type { MemberInfo, MembershipChange, MembershipErrorCode } from '../consensus.ts';
 import { encodeConfChange, type ConfChange, type ConfChangeSingle } from '../raft/conf-change.ts';
 import type { EntryType } from '../raft/message.ts';
@@ -28,7 +29,7 @@ export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
 /** Derives the cluster ID from the IDs of the initial members, as etcd does. */
 export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const writer = new ByteWriter();
-  for (const id of [...memberIds].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0))) writer.u64(id);
+  for (const id of [...memberIds].sort(ascending)) writer.u64(id);
   return idOf(writer.view());
 }
 
@@ -105,7 +106,7 @@ export class Membership {
 
   /** The members, sorted by ID. The array is cached because every response header reads the status. */
   get members(): readonly MemberInfo[] {
-    this.#sorted ??= [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
+    this.#sorted ??= [...this.#members.values()].sort((a, b) => ascending(a.id, b.id));
     return this.#sorted;
   }
 

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import type { Logger } from '@naru/component';
+import { ascending } from '../codec/order.ts';
 import type { StateMachine } from '../consensus.ts';
 import type { Disk } from '../disk/disk.ts';
 import { FileSources } from '../disk/file-sources.ts';
@@ -222,7 +223,7 @@ function newCluster<R>(options: OpenMemberOptions<R>): {
   const self = members.find(({ name }) => name === options.name);
   if (self === undefined)
     throw new Error(`couldn't find local name "${options.name}" in the initial cluster configuration`);
-  members.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
+  members.sort((a, b) => ascending(a.id, b.id));
   return { metadata: { memberId: self.id, clusterId: clusterIdOf(members.map(({ id }) => id)) }, members };
 }
 

@@ -1,3 +1,4 @@
+import { firstIndex } from '../codec/order.ts';
 import type { Version } from './version.ts';
 
 /** The key and revision of one change. The key's KeyRecord holds the version itself. */
@@ -41,10 +42,10 @@ export class History {
    */
   *from(main: number): Generator<Change, void, undefined> {
     const segments = this.#segments;
-    let at = search(0, segments.length, (i) => lastMainOf(segments[i] as Segment) >= main);
+    let at = firstIndex(0, segments.length, (i) => lastMainOf(segments[i] as Segment) >= main);
     for (; at < segments.length; at++) {
       const segment = segments[at] as Segment;
-      const start = search(at === 0 ? this.#head : 0, segment.length, (i) => (segment.mains[i] ?? 0) >= main);
+      const start = firstIndex(at === 0 ? this.#head : 0, segment.length, (i) => (segment.mains[i] ?? 0) >= main);
       for (let i = start; i < segment.length; i++) yield changeAt(segment, i);
     }
   }
@@ -76,16 +77,4 @@ const lastMainOf = ({ mains, length }: Segment): number => mains[length - 1] ?? 
 
 function changeAt({ keys, mains, subs }: Segment, i: number): Change {
   return { key: keys[i] ?? '', main: mains[i] ?? 0, sub: subs[i] ?? 0 };
-}
-
-/** Binary search: returns the first index in [start, end) that satisfies the predicate, or `end` if none does. */
-function search(start: number, end: number, holds: (index: number) => boolean): number {
-  let low = start;
-  let high = end;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (holds(middle)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }

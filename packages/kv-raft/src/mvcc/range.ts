@@ -1,3 +1,4 @@
+import { ascending } from '../codec/order.ts';
 import { refuse, type RangeOperation, type RangeResult, type Refusal } from './operation.ts';
 import type { MvccStore } from './store.ts';
 import { ArchivedVersion, valueLength, type Version } from './version.ts';
@@ -70,11 +71,11 @@ function passes(operation: RangeOperation, version: Version): boolean {
 }
 
 const comparators = {
-  KEY: (a: Version, b: Version) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0),
+  KEY: (a: Version, b: Version) => ascending(a.key, b.key),
   VERSION: (a: Version, b: Version) => a.version - b.version,
   CREATE: (a: Version, b: Version) => a.create - b.create,
   MOD: (a: Version, b: Version) => a.main - b.main,
-  VALUE: ({ value: a }: Version, { value: b }: Version) => (a < b ? -1 : a > b ? 1 : 0),
+  VALUE: ({ value: a }: Version, { value: b }: Version) => ascending(a, b),
 } as const;
 
 type Comparator = (a: Version, b: Version) => number;

@@ -1,4 +1,4 @@
-import type { Buffer } from 'node:buffer';
+import { ascending } from '../codec/order.ts';
 import {
   refuse,
   type Comparison,
@@ -60,21 +60,12 @@ function holdsFor(comparison: Comparison, version: Version): boolean {
     case 'MOD':
       return resultHolds(comparison, version.main - comparison.operand);
     case 'VALUE':
-      return resultHolds(comparison, compareBytes(version.value, comparison.operand));
+      return resultHolds(comparison, ascending(version.value, comparison.operand.toString('latin1')));
     case 'LEASE':
-      return resultHolds(
-        comparison,
-        version.lease < comparison.operand ? -1 : version.lease > comparison.operand ? 1 : 0,
-      );
+      return resultHolds(comparison, ascending(version.lease, comparison.operand));
     default:
       return comparison satisfies never;
   }
-}
-
-/** Compares a latin-1 string with a Buffer, bytewise. */
-function compareBytes(text: string, bytes: Buffer): number {
-  const other = bytes.toString('latin1');
-  return text < other ? -1 : text > other ? 1 : 0;
 }
 
 function resultHolds(comparison: Comparison, difference: number): boolean {

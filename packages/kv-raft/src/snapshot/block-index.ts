@@ -1,3 +1,4 @@
+import { firstIndex } from '../codec/order.ts';
 import type { FileReader } from '../disk/disk.ts';
 import { BLOCK_HEADER_BYTES } from './snapshot-file.ts';
 
@@ -33,12 +34,6 @@ export class BlockIndex {
   };
 
   #blockAt(position: number): number {
-    let [low, high] = [0, this.#ends.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#ends[middle] ?? 0) > position) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return firstIndex(0, this.#ends.length, (i) => (this.#ends[i] ?? 0) > position);
   }
 }

@@ -1,3 +1,4 @@
+import { ascending } from '../codec/order.ts';
 import { NO_END, type KeyRange } from '../mvcc/operation.ts';
 
 /** Sorts after every key, because latin-1 code units are at most 0xff. */
@@ -58,7 +59,7 @@ export class RangeIndex<T> {
 
   #rebuild(): Entry<T>[] {
     const sorted = Array.from(this.#ranges.values(), (byEnd) => [...byEnd.values()]).flat();
-    sorted.sort((a, b) => (a.start < b.start ? -1 : a.start > b.start ? 1 : 0));
+    sorted.sort((a, b) => ascending(a.start, b.start));
     if (sorted.length > 0) setMaxEnds(sorted, 0, sorted.length - 1);
     return sorted;
   }
