@@ -25,9 +25,15 @@ export interface DecodeRequest {
  * Throws BadRequest if decoding fails, or if `Strict` finds unknown or duplicate fields.
  */
 export function decodeObject(object: unknown, request: DecodeRequest): string[] {
-  const { gvk, model, fieldValidation } = request;
+  const { gvk, model } = request;
   const { error, unknownFields } = validateSchema(model, object);
   if (error !== undefined) throw newDecodeError(gvk, error);
+  return strictWarnings(unknownFields, request);
+}
+
+/** The warnings about unknown and duplicate fields. Throws them as BadRequest for `Strict`. */
+export function strictWarnings(unknownFields: readonly string[], request: Omit<DecodeRequest, 'model'>): string[] {
+  const { gvk, fieldValidation } = request;
   if (fieldValidation === 'Ignore') return [];
   const strict = [
     ...unknownFields.map((path) => `unknown field ${JSON.stringify(path)}`),

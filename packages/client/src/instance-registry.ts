@@ -3,6 +3,7 @@ import type { Clock, Logger, Registry } from '@naru/component';
 import type { Client } from './client.ts';
 import { Controller, type ReconcileResult } from './controller.ts';
 import type { Informer, InformerFactory } from './informer.ts';
+import { unlessGone } from './unless-gone.ts';
 
 const ANNOTATION_PREFIX = 'instance.naru.dev/';
 const HEARTBEAT_INTERVAL_MS = 1500;
@@ -229,10 +230,7 @@ export class InstanceRegistry<T> implements AsyncDisposable {
 
   async #read(signal: AbortSignal): Promise<Lease | undefined> {
     const { namespace, name } = this.#options.lease;
-    return await this.#options.client.get(leases, name, { namespace, signal }).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-      return undefined;
-    });
+    return await unlessGone(this.#options.client.get(leases, name, { namespace, signal }));
   }
 
   async #annotate(

@@ -1,7 +1,6 @@
 import {
   endpointSlices,
   isAlreadyExists,
-  isNotFound,
   keyOf,
   namespaceOf,
   services,
@@ -16,6 +15,7 @@ import { Controller } from './controller.ts';
 import type { InformerFactory } from './informer.ts';
 import type { InstanceRegistry } from './instance-registry.ts';
 import { instanceOf, sliceSuffixOf, updatedSlice } from './instance-slice.ts';
+import { unlessGone } from './unless-gone.ts';
 
 /** Delay before a changed object is repaired, so that a writer that disagrees causes no hot loop. */
 const REPAIR_DELAY_MS = 1000;
@@ -134,7 +134,7 @@ export class ServicePublisher implements AsyncDisposable {
     const isYielded = yieldsToSelector && Object.keys(stored?.spec?.selector ?? {}).length > 0;
     for (const wanted of [this.#options.slice()].flat()) {
       // Not from the cache, which lags when the instance comes back after a partition.
-      const slice = await client.get(endpointSlices, wanted.metadata.name ?? '', options).catch(ignoreNotFound);
+      const slice = await unlessGone(client.get(endpointSlices, wanted.metadata.name ?? '', options));
       const updated = slice && updatedSlice(slice, wanted);
       if (isYielded) await (slice && this.#delete(slice, signal));
       else if (slice === undefined) await client.create(endpointSlices, wanted, options);
@@ -164,11 +164,6 @@ export class ServicePublisher implements AsyncDisposable {
   async #delete({ metadata }: Stored<EndpointSlice>, signal: AbortSignal): Promise<void> {
     const { name, namespace, resourceVersion = '' } = metadata;
     const body = { preconditions: { resourceVersion } };
-    await this.#options.client.delete(endpointSlices, name, { namespace, body, signal }).catch(ignoreNotFound);
+    await unlessGone(this.#options.client.delete(endpointSlices, name, { namespace, body, signal }));
   }
-}
-
-function ignoreNotFound(error: unknown): undefined {
-  if (!isNotFound(error)) throw error;
-  return undefined;
 }

@@ -233,9 +233,7 @@ export function decodeLeaseGrantResponse(value: unknown): LeaseGrantResponse {
   return { header: decodeHeader(source.header), id: idOf(source.ID), ttl: integerOf(source.TTL) };
 }
 
-export function encodeLeaseKeepAliveResponse(response: LeaseKeepAliveResponse): string {
-  return object(header(response) + integer('ID', response.id) + integer('TTL', response.ttl));
-}
+export const encodeLeaseKeepAliveResponse: (response: LeaseKeepAliveResponse) => string = encodeLeaseGrantResponse;
 
 export const decodeLeaseKeepAliveResponse: (value: unknown) => LeaseKeepAliveResponse = decodeLeaseGrantResponse;
 

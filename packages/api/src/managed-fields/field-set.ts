@@ -131,7 +131,7 @@ function sortKeyOf(element: string): string {
 }
 
 /** Formats a path element as upstream does: `.name`, `[name="a"]`, `[=1]`. */
-function formatElement(element: string): string {
+export function formatElement(element: string): string {
   const text = element.slice(2);
   if (element.startsWith('f:')) return `.${text}`;
   if (element.startsWith('v:')) return `[=${text}]`;

@@ -1,8 +1,7 @@
 /** Schema-aware operations on values: field sets, diffing, merging and field removal. */
-import { parseJson } from '../int64.ts';
 import { equalJson } from '../equality.ts';
 import { isJsonObject, setOwn, type JsonObject } from '../json.ts';
-import { childOf, hasSelf, LEAF, SELF, type FieldSet } from './field-set.ts';
+import { childOf, formatElement, hasSelf, LEAF, SELF, type FieldSet } from './field-set.ts';
 import {
   elementOf,
   fieldTypeOf,
@@ -268,7 +267,7 @@ export function applyProblems(value: unknown, type: Typed, path = ''): string[] 
         `${path}: element ${i}: associative list with keys has an element that omits all key fields [${keys.join(' ')}] (and doesn't have default values for any key fields)`,
       ];
     }
-    const printed = shape === 'set' ? `[=${element.slice(2)}]` : printKeys(element);
+    const printed = shape === 'set' ? `[=${element.slice(2)}]` : formatElement(element);
     if (seen.has(element)) return [`${path}: duplicate entries for key ${printed}`];
     seen.add(element);
     return applyProblems(item, itemsOf(type), path + printed);
@@ -285,9 +284,4 @@ const expected: Readonly<Record<string, string>> = {
 function typeMismatch({ schema, isResource }: StructuralType, value: unknown, path: string): string {
   const type = isResource ? 'object' : (schema.type ?? '');
   return `${path}: expected ${expected[type] ?? type}, got ${JSON.stringify(value)}`;
-}
-
-function printKeys(element: string): string {
-  const keys = Object.entries(parseJson(element.slice(2)) as object);
-  return `[${keys.map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(',')}]`;
 }

@@ -1,7 +1,7 @@
 /** Decodes custom resources: metadata as standard ObjectMeta, everything else by the structural schema. */
 import { validateSchema } from '../decode.ts';
 import { formatFieldError } from '../field-error.ts';
-import { newDecodeError, type DecodeRequest } from '../field-validation.ts';
+import { newDecodeError, strictWarnings, type DecodeRequest } from '../field-validation.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
 import { applySchemaDefaults, type DefaultingOptions } from './default-values.ts';
 import {
@@ -23,7 +23,7 @@ export function decodeCustomObject(
   schema: JsonSchema,
   request: Omit<DecodeRequest, 'model'> & DefaultingOptions,
 ): string[] {
-  const { gvk, fieldValidation } = request;
+  const { gvk } = request;
   const metadata = (object['metadata'] ??= {});
   const { error, unknownFields } = validateSchema('V1ObjectMeta', metadata);
   if (error !== undefined) throw newDecodeError(gvk, error);
@@ -31,17 +31,8 @@ export function decodeCustomObject(
   const embedded = decodeEmbeddedResources(embeddedResourcesOf(object, schema));
   if (embedded.error !== undefined) throw newDecodeError(gvk, formatFieldError(embedded.error));
   applySchemaDefaults(object, schema, request);
-  if (fieldValidation === 'Ignore') return [];
-  const strict = [
-    ...unknownFields.map((path) => `unknown field ${JSON.stringify(`metadata.${path}`)}`),
-    ...[...pruned.toSorted(), ...embedded.unknownFields.toSorted()].map(
-      (path) => `unknown field ${JSON.stringify(path)}`,
-    ),
-    ...(request.strictErrors ?? []),
-  ];
-  if (fieldValidation === 'Strict' && strict.length > 0)
-    throw newDecodeError(gvk, `strict decoding error: ${strict.join(', ')}`);
-  return strict;
+  const inMetadata = unknownFields.map((path) => `metadata.${path}`);
+  return strictWarnings([...inMetadata, ...pruned.toSorted(), ...embedded.unknownFields.toSorted()], request);
 }
 
 /** Prunes and defaults a stored object in place on read, using the version's current schema. Drops malformed metadata. */

@@ -41,6 +41,7 @@ import {
   type ForwardOptions,
 } from '../server/proxy/forwarded-headers.ts';
 import { UpgradeTunnels } from '../server/proxy/upgrade-tunnels.ts';
+import { reasonOf } from '../webhook/webhook-client.ts';
 import { apiServiceName, remoteServiceOf } from './api-services.ts';
 import { AutoRegistration } from './auto-registration.ts';
 import { availabilityOf } from './availability.ts';
@@ -348,9 +349,4 @@ export class Aggregator {
 function refuse(response: HttpResponse, code: number, text: string): void {
   response.writeHead(code, { 'content-type': 'text/plain; charset=utf-8', 'x-content-type-options': 'nosniff' });
   response.end(`${text}\n`);
-}
-
-function reasonOf(error: unknown): string {
-  const { cause, message } = error as Error;
-  return cause instanceof Error ? cause.message : message;
 }

@@ -14,6 +14,7 @@ import {
 } from '@naru/api';
 import { validateAnnotations, validateLabels } from '@naru/api/rules';
 import type { StoredObjects } from '../cache/stored-objects.ts';
+import { batchesOf } from '../long-work/batches.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
 import type { ConvertObjects } from './version-conversion.ts';
 
@@ -78,7 +79,9 @@ export function conversionWebhook(
   };
   return async (objects, apiVersion) => {
     const all: UnstructuredObject[] = [];
-    for (const batch of batchesOf(objects)) pushAll(all, await review(batch, apiVersion));
+    const limits = { bytesMax: REVIEW_BYTES_MAX, itemsMax: REVIEW_OBJECTS_MAX };
+    for (const batch of batchesOf(objects, (each) => JSON.stringify(each).length, limits))
+      pushAll(all, await review(batch, apiVersion));
     return all;
   };
 }
@@ -86,22 +89,6 @@ export function conversionWebhook(
 function conversionError(message: string, cause?: unknown): StatusError {
   const status = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, code: 500 } as const;
   return new StatusError(status, cause === undefined ? {} : { cause });
-}
-
-function* batchesOf(objects: readonly UnstructuredObject[]): Generator<readonly UnstructuredObject[]> {
-  let batch: UnstructuredObject[] = [];
-  let bytes = 0;
-  for (const object of objects) {
-    const size = JSON.stringify(object).length;
-    if (batch.length > 0 && (batch.length === REVIEW_OBJECTS_MAX || bytes + size > REVIEW_BYTES_MAX)) {
-      yield batch;
-      batch = [];
-      bytes = 0;
-    }
-    batch.push(object);
-    bytes += size;
-  }
-  if (batch.length > 0) yield batch;
 }
 
 /** Validates a ConversionReview response and returns its objects. @throws Error with upstream's message. */

@@ -195,7 +195,7 @@ function cleanPath(path: string): string {
   return posix.resolve('/', path);
 }
 
-function reasonOf(error: unknown): string {
+export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? error.cause.message : error.message;
 }

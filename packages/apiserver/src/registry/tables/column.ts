@@ -38,13 +38,7 @@ export function ageColumn<T extends { readonly metadata: { creationTimestamp?: s
 /** Builds a TableConvertor from columns. The table must be registered only for resources of type `T`. */
 export function tableOf<T>(columns: readonly ColumnOf<T>[]): TableConvertor {
   return {
-    columns: columns.map(({ name, type, format = '', description = '', priority = 0 }) => ({
-      name,
-      type,
-      format,
-      description,
-      priority,
-    })),
+    columns,
     cells: (object: UnstructuredObject) => columns.map((each) => each.cell(object as unknown as Row<T>)),
   };
 }

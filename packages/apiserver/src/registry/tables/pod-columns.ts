@@ -1,5 +1,5 @@
 /** The cells of a pod: upstream's printPod (pkg/printers/internalversion/printers.go). */
-import { isSidecar, type ContainerStatus, type Pod, type Stored } from '@naru/api';
+import { isSidecar, isTerminalPhase, type ContainerStatus, type Pod, type Stored } from '@naru/api';
 import type { TableColumn, TableConvertor } from '../strategy.ts';
 import { orNone } from './cells.ts';
 import { ageOf, Elapsed } from './duration.ts';
@@ -41,12 +41,8 @@ function summarize(pod: Pod): PodSummary {
     reason = main.reason;
   }
   if (pod.metadata.deletionTimestamp !== undefined && status.reason === NODE_UNREACHABLE) reason = 'Unknown';
-  else if (pod.metadata.deletionTimestamp !== undefined && !isPhaseTerminal(status.phase)) reason = 'Terminating';
+  else if (pod.metadata.deletionTimestamp !== undefined && !isTerminalPhase(status.phase)) reason = 'Terminating';
   return { reason, ready, total, restarts: formatRestarts(tally) };
-}
-
-function isPhaseTerminal(phase: string | undefined): boolean {
-  return phase === 'Failed' || phase === 'Succeeded';
 }
 
 function isInitialized({ status }: Pod): boolean {

@@ -2,6 +2,7 @@
 import { getOrInsert, type Stored, type UnstructuredObject } from '@naru/api';
 import { CacheEvent } from '../../cache/cache-event.ts';
 import { newCachedObject, type CachedObject, type SelectableFields } from '../../cache/cached-object.ts';
+import { batchesOf } from '../../long-work/batches.ts';
 import { parseCached } from './table.ts';
 
 /** Maximum total size of the objects in one ConversionReview. A larger object is sent alone. */
@@ -32,7 +33,7 @@ export class ObjectConverter {
   async objects(objects: readonly CachedObject[]): Promise<readonly CachedObject[]> {
     const { read, selectableFields } = this.#options;
     const missing = objects.filter((each) => !this.#converted.has(each));
-    for (const batch of batchesOf(missing)) {
+    for (const batch of batchesOf(missing, ({ bytes }) => bytes.length, { bytesMax: REVIEW_BYTES_MAX })) {
       const parsed = await read(batch.map(({ bytes }) => parseCached(bytes)));
       for (const [i, each] of batch.entries()) {
         const object = parsed[i];
@@ -57,19 +58,4 @@ export class ObjectConverter {
     const [now = object, before] = await this.objects(previous === undefined ? [object] : [object, previous]);
     return new CacheEvent(type, now, before);
   }
-}
-
-function* batchesOf(objects: readonly CachedObject[]): Generator<readonly CachedObject[]> {
-  let batch: CachedObject[] = [];
-  let bytes = 0;
-  for (const object of objects) {
-    if (batch.length > 0 && bytes + object.bytes.length > REVIEW_BYTES_MAX) {
-      yield batch;
-      batch = [];
-      bytes = 0;
-    }
-    batch.push(object);
-    bytes += object.bytes.length;
-  }
-  if (batch.length > 0) yield batch;
 }
