@@ -158,9 +158,7 @@ function validateContainer(
   names: Set<string>,
 ): FieldError[] {
   const errors = requiredDnsLabel(`${path}.name`, container.name);
-  if (errors.length === 0) {
-    pushAll(errors, unique(`${path}.name`, container.name, names));
-  }
+  if (errors.length === 0) pushAll(errors, unique(`${path}.name`, container.name, names));
   pushAll(errors, [
     ...required(`${path}.image`, container.image),
     ...oneOf(`${path}.terminationMessagePolicy`, container.terminationMessagePolicy, ['FallbackToLogsOnError', 'File']),

@@ -4,7 +4,17 @@ import { isMirrorPod } from '../pod-references.ts';
 import { pushAll } from '../push-all.ts';
 import { containersWithPaths } from './container-paths.ts';
 import { validateContainers } from './containers.ts';
-import { dnsLabel, dnsSubdomain, labelName, labelsOf, oneOf, optionalOneOf, required, unique } from './field-rules.ts';
+import {
+  dnsLabel,
+  dnsSubdomain,
+  eachOf,
+  labelName,
+  labelsOf,
+  oneOf,
+  optionalOneOf,
+  required,
+  unique,
+} from './field-rules.ts';
 import { ipAddress } from './ip-rules.ts';
 import { validateAnnotations } from './metadata.ts';
 import { validatePodAnnotations, validateProfilesMatch } from './pod-annotations.ts';
@@ -139,9 +149,7 @@ function validateNames(spec: PodSpec, path: string): FieldError[] {
 
 function validateSchedulingGates(path: string, gates: PodSpec['schedulingGates'] = []): FieldError[] {
   const names = new Set<string>();
-  return gates.flatMap(({ name }, i) => {
-    return [...labelName(`${path}[${i}]`, name), ...unique(`${path}[${i}]`, name, names)];
-  });
+  return eachOf(path, gates, (at, { name }) => [...labelName(at, name), ...unique(at, name, names)]);
 }
 
 function validateHostnameOverride(path: string, spec: PodSpec): FieldError[] {

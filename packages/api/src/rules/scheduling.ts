@@ -128,14 +128,10 @@ function validatePodAffinity(
   affinity: Affinity['podAffinity'] | Affinity['podAntiAffinity'],
 ): FieldError[] {
   if (affinity === undefined) return [];
-  const errors: FieldError[] = [];
-  pushAll(
-    errors,
-    eachOf(
-      `${path}.requiredDuringSchedulingIgnoredDuringExecution`,
-      affinity.requiredDuringSchedulingIgnoredDuringExecution,
-      validateAffinityTerm,
-    ),
+  const errors = eachOf(
+    `${path}.requiredDuringSchedulingIgnoredDuringExecution`,
+    affinity.requiredDuringSchedulingIgnoredDuringExecution,
+    validateAffinityTerm,
   );
   for (const [i, { weight, podAffinityTerm = { topologyKey: '' } }] of (
     affinity.preferredDuringSchedulingIgnoredDuringExecution ?? []

@@ -38,13 +38,11 @@ type Projection = NonNullable<NonNullable<Volume['projected']>['sources']>[numbe
 
 export function validateVolumes(path: string, volumes: readonly Volume[]): FieldError[] {
   const names = new Set<string>();
-  return eachOf(path, volumes, (at, volume) => {
-    return [
-      ...validateVolumeSource(at, volume),
-      ...requiredDnsLabel(`${at}.name`, volume.name),
-      ...unique(`${at}.name`, volume.name, names),
-    ];
-  });
+  return eachOf(path, volumes, (at, volume) => [
+    ...validateVolumeSource(at, volume),
+    ...requiredDnsLabel(`${at}.name`, volume.name),
+    ...unique(`${at}.name`, volume.name, names),
+  ]);
 }
 
 /** The rules for volumes that do not apply to templates. */

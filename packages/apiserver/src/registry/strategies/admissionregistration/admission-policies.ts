@@ -181,20 +181,18 @@ function validationErrors({ validations = [], auditAnnotations = [] }: PolicySpe
       fieldRequired('spec.auditAnnotations', 'validations or auditAnnotations must contain at least one item'),
     ];
   return [
-    ...eachOf('spec.validations', validations, (path, { expression, messageExpression, reason }) => {
-      return [
-        ...expressionErrors(`${path}.expression`, expression, { variables: composedVariables, type: 'bool' }),
-        ...(messageExpression === undefined
-          ? []
-          : expressionErrors(`${path}.messageExpression`, messageExpression, {
-              variables: composedVariables,
-              type: 'string',
-            })),
-        ...(reason === undefined || reasons.includes(reason)
-          ? []
-          : [fieldNotSupported(`${path}.reason`, reason, reasons)]),
-      ];
-    }),
+    ...eachOf('spec.validations', validations, (path, { expression, messageExpression, reason }) => [
+      ...expressionErrors(`${path}.expression`, expression, { variables: composedVariables, type: 'bool' }),
+      ...(messageExpression === undefined
+        ? []
+        : expressionErrors(`${path}.messageExpression`, messageExpression, {
+            variables: composedVariables,
+            type: 'string',
+          })),
+      ...(reason === undefined || reasons.includes(reason)
+        ? []
+        : [fieldNotSupported(`${path}.reason`, reason, reasons)]),
+    ]),
     ...maxItems('spec.auditAnnotations', auditAnnotations, AUDIT_ANNOTATIONS_MAX),
     ...duplicates(
       'spec.auditAnnotations',

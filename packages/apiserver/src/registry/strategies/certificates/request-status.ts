@@ -60,8 +60,8 @@ export function validateApproval(object: UnstructuredObject, old: UnstructuredOb
     pushAll(errors, [
       ...required(`${path}.type`, type),
       ...oneOf(`${path}.status`, status, outcomes.includes(type) ? ['True'] : conditionStatuses),
+      ...unique(`${path}.type`, type, seen),
     ]);
-    pushAll(errors, unique(`${path}.type`, type, seen));
     if (decisions.includes(type) && decisions.every((each) => seen.has(each)))
       errors.push(fieldInvalid(`${path}.type`, type, 'Approved and Denied conditions are mutually exclusive'));
   }

@@ -74,9 +74,7 @@ export const resizeStrategy: SubresourceStrategy = {
       const wanted = given[field] ?? [];
       // If containers were added, removed or reordered, keep the client's list so that validation rejects it.
       if (namesOf(wanted) !== namesOf(spec[field])) Object.assign(spec, { [field]: wanted });
-      else
-        for (const [i, container] of (spec[field] ?? []).entries())
-          copyFields(container, wanted[i] ?? container, 'resources', 'resizePolicy');
+      else for (const [i, container] of (spec[field] ?? []).entries()) resizeContainer(container, wanted[i]);
     }
   },
   validateUpdate(object, old) {
@@ -119,6 +117,10 @@ function validateOrder(
       ? []
       : [fieldForbidden(`spec.${field}[${i}].name`, `${field} may not be renamed or reordered on resize`)],
   );
+}
+
+function resizeContainer(container: Container, wanted: Container | undefined): void {
+  if (wanted !== undefined) copyFields(container, wanted, 'resources', 'resizePolicy');
 }
 
 type Resources = NonNullable<Container['resources']>;

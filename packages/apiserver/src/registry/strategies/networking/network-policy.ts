@@ -107,9 +107,9 @@ function validateIpBlock(
   if (outer === '') return [fieldRequired(`${path}.cidr`)];
   const errors = cidr(`${path}.cidr`, outer);
   if (errors.length > 0) return errors;
-  return eachOf(`${path}.except`, except, (at, inner) => {
-    return isStrictSubset(inner, outer) === false
+  return eachOf(`${path}.except`, except, (at, inner) =>
+    isStrictSubset(inner, outer) === false
       ? [fieldInvalid(at, inner, 'must be a strict subset of `cidr`')]
-      : cidr(at, inner);
-  });
+      : cidr(at, inner),
+  );
 }
