@@ -188,3 +188,8 @@ export const isInvalid = (error: unknown): boolean => hasReason(error, 'Invalid'
 export const isForbidden = (error: unknown): boolean => hasReason(error, 'Forbidden');
 export const isGone = (error: unknown): boolean => hasReason(error, 'Gone', 'Expired');
 export const isTooManyRequests = (error: unknown): boolean => hasReason(error, 'TooManyRequests');
+
+/** A rejection handler for a request whose object may be gone. It rethrows any error but NotFound. */
+export function ignoreNotFound(error: unknown): undefined {
+  if (!isNotFound(error)) throw error;
+}

@@ -1,11 +1,6 @@
-import { isNotFound } from '@naru/api';
+import { ignoreNotFound } from '@naru/api';
 
 /** Resolves with the request's result, or with undefined if it fails with NotFound. */
 export async function unlessGone<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request;
-  } catch (error) {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  }
+  return await request.catch(ignoreNotFound);
 }

@@ -8,6 +8,7 @@ import {
   customResourceDefinitions,
   equalJson,
   formatTime,
+  ignoreNotFound,
   isConditionTrue,
   isNotFound,
   newForbidden,
@@ -334,11 +335,7 @@ export class CustomResources {
     if (registry === undefined) return true;
     await stack.feed.waitFor(await stack.store.currentRevision());
     for (const { namespace, name: object } of registry.cache.page({ namespace: '', limit: 0 }).objects) {
-      try {
-        await deleteObject(registry, object, {}, loopbackContext(namespace, clock.now()));
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+      await deleteObject(registry, object, {}, loopbackContext(namespace, clock.now())).catch(ignoreNotFound);
     }
     await stack.feed.waitFor(await stack.store.currentRevision());
     return registry.cache.size === 0;
@@ -358,11 +355,9 @@ export class CustomResources {
         status: { ...status, conditions },
       };
     };
-    try {
-      await this.#definitionRegistry().update(name, 'status', make, loopbackContext('', nowMs, 'status'));
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await this.#definitionRegistry()
+      .update(name, 'status', make, loopbackContext('', nowMs, 'status'))
+      .catch(ignoreNotFound);
   }
 }
 

@@ -1,4 +1,5 @@
 import type { X509Certificate } from 'node:crypto';
+import { getOrInsert } from '@naru/api';
 import type { DynamicTls } from './dynamic-tls.ts';
 import { certificatesOf } from './tls.ts';
 
@@ -37,12 +38,7 @@ export class CertificateAuthority {
    * presented. Validity periods and key usages are left to the TLS handshake.
    */
   signed(certificate: X509Certificate): boolean {
-    let answer = this.#answers.get(certificate);
-    if (answer === undefined) {
-      answer = this.#hasSigned(certificate);
-      this.#answers.set(certificate, answer);
-    }
-    return answer;
+    return getOrInsert(this.#answers, certificate, () => this.#hasSigned(certificate));
   }
 
   /** The client chooses what else it presents, so every link is verified. The order of the chain does not matter. */

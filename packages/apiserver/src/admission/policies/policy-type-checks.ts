@@ -5,8 +5,8 @@
 import {
   builtInResources,
   customResourceDefinitions,
+  ignoreNotFound,
   isBuiltIn,
-  isNotFound,
   type JsonSchema,
   type KubeObject,
   type Resource,
@@ -70,11 +70,7 @@ export class PolicyTypeChecks {
     const policy: Policy | undefined = this.#stack.caches.get(validatingAdmissionPolicies, '', name);
     if (registry === undefined || policy === undefined || isChecked(policy)) return;
     const make = (old: UnstructuredObject): UnstructuredObject => (isChecked(old) ? old : this.#checked(old));
-    try {
-      await registry.update(name, 'status', make, loopbackContext('', this.#clock.now(), 'status'));
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await registry.update(name, 'status', make, loopbackContext('', this.#clock.now(), 'status')).catch(ignoreNotFound);
   }
 
   #checked(policy: UnstructuredObject): UnstructuredObject {
