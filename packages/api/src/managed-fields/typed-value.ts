@@ -267,7 +267,7 @@ export function applyProblems(value: unknown, type: Typed, path = ''): string[] 
         `${path}: element ${i}: associative list with keys has an element that omits all key fields [${keys.join(' ')}] (and doesn't have default values for any key fields)`,
       ];
     }
-    const printed = shape === 'set' ? `[=${element.slice(2)}]` : formatElement(element);
+    const printed = formatElement(element);
     if (seen.has(element)) return [`${path}: duplicate entries for key ${printed}`];
     seen.add(element);
     return applyProblems(item, itemsOf(type), path + printed);
