@@ -19,7 +19,7 @@ import {
   type Stored,
   type VolumeAttachment,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
+import { unlessGone } from '@naru/client';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -37,13 +37,25 @@ const CLAIMS_ON_NODE = 'claimsOnNode';
  * performs the attach. Queue keys are `volumes/NAME` and `nodes/NAME`.
  */
 export class AttachDetachController extends KeyedLoop {
-  readonly #pods: Informer<Pod>;
-  readonly #claims: Informer<PersistentVolumeClaim>;
-  readonly #volumes: Informer<PersistentVolume>;
-  readonly #attachments: Informer<VolumeAttachment>;
-  readonly #drivers: Informer<CSIDriver>;
-  readonly #nodes: Informer<Node>;
-  readonly #recorder: EventRecorder;
+  readonly #pods = this.context.informers.informer(pods, {
+    indexers: {
+      ...claimIndex,
+      [CLAIMS_ON_NODE]: (pod) => (claimKeysOf(pod).length > 0 ? [pod.spec?.nodeName ?? ''] : []),
+    },
+  });
+  readonly #claims = this.context.informers.informer(persistentVolumeClaims);
+  readonly #volumes = this.context.informers.informer(persistentVolumes, {
+    indexers: { [BY_DRIVER]: ({ spec }) => (spec?.csi === undefined ? [] : [spec.csi.driver]) },
+  });
+  readonly #attachments = this.context.informers.informer(volumeAttachments, {
+    indexers: {
+      [BY_VOLUME]: ({ spec }) => [spec.source.persistentVolumeName ?? ''],
+      [BY_NODE]: ({ spec }) => [spec.nodeName],
+    },
+  });
+  readonly #drivers = this.context.informers.informer(csiDrivers);
+  readonly #nodes = this.context.informers.informer(nodes);
+  readonly #recorder = this.context.recorder('attachdetach-controller');
   /** Monotonic time since which no pod has needed an attachment, by attachment name. */
   readonly #unwantedSince = new Map<string, number>();
   /** `volume/node` pairs for which a Multi-Attach error was already reported. */
@@ -56,26 +68,6 @@ export class AttachDetachController extends KeyedLoop {
   constructor(context: ControllerContext) {
     // A single worker, so that a single-node volume is never attached to two nodes.
     super(context, { name: 'attachdetach' });
-    const { informers } = context;
-    this.#recorder = context.recorder('attachdetach-controller');
-    this.#pods = informers.informer(pods, {
-      indexers: {
-        ...claimIndex,
-        [CLAIMS_ON_NODE]: (pod) => (claimKeysOf(pod).length > 0 ? [pod.spec?.nodeName ?? ''] : []),
-      },
-    });
-    this.#claims = informers.informer(persistentVolumeClaims);
-    this.#volumes = informers.informer(persistentVolumes, {
-      indexers: { [BY_DRIVER]: ({ spec }) => (spec?.csi === undefined ? [] : [spec.csi.driver]) },
-    });
-    this.#drivers = informers.informer(csiDrivers);
-    this.#nodes = informers.informer(nodes);
-    this.#attachments = informers.informer(volumeAttachments, {
-      indexers: {
-        [BY_VOLUME]: ({ spec }) => [spec.source.persistentVolumeName ?? ''],
-        [BY_NODE]: ({ spec }) => [spec.nodeName],
-      },
-    });
     this.#watch();
   }
 

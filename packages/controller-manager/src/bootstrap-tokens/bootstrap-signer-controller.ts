@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
 import { configMaps, secrets, secretTypes, type ConfigMap, type Secret } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { planSignatures, tokenOf, type BootstrapToken } from './plan.ts';
@@ -10,13 +10,11 @@ const NAME = 'cluster-info';
 
 /** Signs the kubeconfig in the `cluster-info` ConfigMap with each bootstrap token, so that token holders can verify it. */
 export class BootstrapSignerController extends KeyedLoop {
-  readonly #secrets: Informer<Secret>;
-  readonly #configMaps: Informer<ConfigMap>;
+  readonly #secrets = this.context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.bootstrapToken}` });
+  readonly #configMaps = this.context.informers.informer(configMaps, { fieldSelector: `metadata.name=${NAME}` });
 
   constructor(context: ControllerContext) {
     super(context, { name: 'bootstrap_signer_queue' });
-    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.bootstrapToken}` });
-    this.#configMaps = context.informers.informer(configMaps, { fieldSelector: `metadata.name=${NAME}` });
     const enqueue = (): void => this.queue.add(NAME);
     const ofToken = (secret: Secret): void => {
       if (tokenOf(secret) !== undefined) enqueue();

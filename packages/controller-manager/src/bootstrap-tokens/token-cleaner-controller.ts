@@ -1,16 +1,15 @@
 import { isConflict, isNotFound, keyOf, secrets, secretTypes, splitKey, type Secret } from '@naru/api';
-import type { Informer, ReconcileResult } from '@naru/client';
+import type { ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { tokenOf } from './plan.ts';
 
 /** Deletes bootstrap tokens that have expired. */
 export class TokenCleanerController extends KeyedLoop {
-  readonly #secrets: Informer<Secret>;
+  readonly #secrets = this.context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.bootstrapToken}` });
 
   constructor(context: ControllerContext) {
     super(context, { name: 'token_cleaner' });
-    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.bootstrapToken}` });
     const enqueue = (secret: Secret): void => {
       if (tokenOf(secret) !== undefined) this.queue.add(keyOf(secret));
     };

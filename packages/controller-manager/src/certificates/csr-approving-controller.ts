@@ -10,7 +10,7 @@ import {
   type Stored,
   type SubjectAccessReview,
 } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { unlessGone } from '@naru/client';
 import { parseCertificateRequest } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -18,13 +18,11 @@ import { isUndecided, NODE_PREFIX, recognize, withCondition, type Recognition } 
 
 /** Auto-approves kubelet CSRs if a SubjectAccessReview authorizes the requester. */
 export class CsrApprovingController extends KeyedLoop {
-  readonly #requests: Informer<CertificateSigningRequest>;
-  readonly #nodes: Informer<Node>;
+  readonly #requests = this.context.informers.informer(certificateSigningRequests);
+  readonly #nodes = this.context.informers.informer(nodes);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'certificate' });
-    this.#requests = context.informers.informer(certificateSigningRequests);
-    this.#nodes = context.informers.informer(nodes);
     const enqueue = (request: Stored<CertificateSigningRequest>): void => {
       const { signerName } = request.spec;
       const isKubelets = signerName === signerNames.kubeletClient || signerName === signerNames.kubeletServing;

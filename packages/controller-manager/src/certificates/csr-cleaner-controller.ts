@@ -5,7 +5,7 @@ import {
   type CertificateSigningRequest,
   type Stored,
 } from '@naru/api';
-import type { Informer, ReconcileResult } from '@naru/client';
+import type { ReconcileResult } from '@naru/client';
 import { X509Certificate } from 'node:crypto';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -13,11 +13,10 @@ import { deletionMs } from './plan.ts';
 
 /** Deletes old CSRs that are denied, failed, issued or still pending. */
 export class CsrCleanerController extends KeyedLoop {
-  readonly #requests: Informer<CertificateSigningRequest>;
+  readonly #requests = this.context.informers.informer(certificateSigningRequests);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'csrcleaner' });
-    this.#requests = context.informers.informer(certificateSigningRequests);
     const enqueue = ({ metadata }: Stored<CertificateSigningRequest>): void => this.queue.add(metadata.name);
     this.#requests.addHandlers({ added: enqueue, updated: enqueue });
   }

@@ -1,5 +1,5 @@
 import { certificateSigningRequests, formatTime, type CertificateSigningRequest, type Stored } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { unlessGone } from '@naru/client';
 import {
   CertificateSigner,
   parseCertificateRequest,
@@ -17,12 +17,11 @@ export class CsrSigningController extends KeyedLoop {
   readonly #options: SigningOptions;
   /** Loaded signers, cached by their CA certificate and key. */
   readonly #signers = new WeakMap<TlsMaterial, Promise<CertificateSigner>>();
-  readonly #requests: Informer<CertificateSigningRequest>;
+  readonly #requests = this.context.informers.informer(certificateSigningRequests);
 
   constructor(context: ControllerContext, options: SigningOptions) {
     super(context, { name: 'csrsigning' });
     this.#options = options;
-    this.#requests = context.informers.informer(certificateSigningRequests);
     const enqueue = (request: Stored<CertificateSigningRequest>): void => {
       if (options.signers.has(request.spec.signerName) && awaitsSignature(request))
         this.queue.add(request.metadata.name);

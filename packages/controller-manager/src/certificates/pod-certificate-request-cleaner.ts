@@ -1,5 +1,5 @@
-import { keyOf, parseTime, podCertificateRequests, splitKey, type PodCertificateRequest } from '@naru/api';
-import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
+import { keyOf, parseTime, podCertificateRequests, splitKey } from '@naru/api';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 
@@ -7,11 +7,10 @@ const LIFETIME_MS = 15 * 60_000;
 
 /** Deletes old PodCertificateRequests, answered or not. A kubelet that still waits makes a new one. */
 export class PodCertificateRequestCleaner extends KeyedLoop {
-  readonly #requests: Informer<PodCertificateRequest>;
+  readonly #requests = this.context.informers.informer(podCertificateRequests);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'podcertificaterequestcleaner' });
-    this.#requests = context.informers.informer(podCertificateRequests);
     this.#requests.addHandlers({ added: (request) => this.queue.add(keyOf(request)) });
   }
 

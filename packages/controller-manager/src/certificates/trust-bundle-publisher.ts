@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { clusterTrustBundles, isAlreadyExists, isNotFound, type ClusterTrustBundle } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { clusterTrustBundles, isAlreadyExists, isNotFound } from '@naru/api';
+import { unlessGone } from '@naru/client';
 import { encodePem, pemBlocks, type DynamicTls } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -10,12 +10,13 @@ const SIGNER = 'kubernetes.io/kube-apiserver-serving';
 /** Publishes the CA of the API server as the only ClusterTrustBundle of its signer. */
 export class TrustBundlePublisher extends KeyedLoop {
   readonly #rootCa: DynamicTls;
-  readonly #bundles: Informer<ClusterTrustBundle>;
+  readonly #bundles = this.context.informers.informer(clusterTrustBundles, {
+    fieldSelector: `spec.signerName=${SIGNER}`,
+  });
 
   constructor(context: ControllerContext, rootCa: DynamicTls) {
     super(context, { name: 'ca_cert_publisher_cluster_trust_bundles' });
     this.#rootCa = rootCa;
-    this.#bundles = context.informers.informer(clusterTrustBundles, { fieldSelector: `spec.signerName=${SIGNER}` });
     const enqueue = (): void => this.queue.add(SIGNER);
     this.#bundles.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
     this.disposables.defer(rootCa.onChange(enqueue));

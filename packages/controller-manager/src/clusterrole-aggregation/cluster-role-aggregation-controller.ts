@@ -1,16 +1,15 @@
-import { clusterRoles, type ClusterRole } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { clusterRoles } from '@naru/api';
+import { unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { planRules } from './plan.ts';
 
 /** Fills in the rules of ClusterRoles that aggregate others. */
 export class ClusterRoleAggregationController extends KeyedLoop {
-  readonly #clusterRoles: Informer<ClusterRole>;
+  readonly #clusterRoles = this.context.informers.informer(clusterRoles);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'ClusterRoleAggregator', workers: 5 });
-    this.#clusterRoles = context.informers.informer(clusterRoles);
     const changed = (): void => {
       if (!this.#clusterRoles.hasSynced) return;
       for (const { aggregationRule, metadata } of this.#clusterRoles.list())

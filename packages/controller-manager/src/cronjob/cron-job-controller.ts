@@ -15,7 +15,7 @@ import {
   type Named,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { isFinished } from '../job/plan.ts';
@@ -26,17 +26,14 @@ import { planCronJob, type CronJobStatus } from './plan.ts';
 
 /** Starts the Jobs of CronJobs when they are due. */
 export class CronJobController extends KeyedLoop {
-  readonly #cronJobs: Informer<CronJob>;
-  readonly #jobs: Informer<Job>;
-  readonly #recorder: EventRecorder;
+  readonly #cronJobs = this.context.informers.informer(cronJobs);
+  readonly #jobs = this.context.informers.informer(jobs, { indexers: controllerIndex });
+  readonly #recorder = this.context.recorder('cronjob-controller');
   /** When each CronJob's schedule or time zone last changed, by UID. */
   readonly #scheduleChangedMs = new Map<string, number>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'cronjob', workers: context.options.concurrentSyncs.cronJob });
-    this.#recorder = context.recorder('cronjob-controller');
-    this.#cronJobs = context.informers.informer(cronJobs);
-    this.#jobs = context.informers.informer(jobs, { indexers: controllerIndex });
     const enqueue = (cronJob: Stored<CronJob>): void => this.queue.add(keyOf(cronJob));
     this.#cronJobs.addHandlers({
       added: enqueue,

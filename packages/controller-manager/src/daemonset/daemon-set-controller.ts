@@ -12,7 +12,7 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { HASH_LABEL, type HistoryPlan } from '../history/plan.ts';
@@ -34,28 +34,25 @@ const BURST_REPLICAS = 250;
 
 /** Runs one pod of each DaemonSet on every eligible node. */
 export class DaemonSetController extends KeyedLoop {
-  readonly #daemonSets: Informer<DaemonSet>;
-  readonly #nodes: Informer<Node>;
+  readonly #daemonSets = this.context.informers.informer(daemonSets);
+  readonly #nodes = this.context.informers.informer(nodes);
   readonly #owned: OwnedPods<DaemonSet>;
   readonly #history: RevisionHistory<DaemonSet>;
   readonly #expectations: Expectations;
   readonly #podControl: PodControl;
   readonly #backoff = new FailedPodsBackoff();
-  readonly #recorder: EventRecorder;
+  readonly #recorder = this.context.recorder('daemonset-controller');
 
   constructor(context: ControllerContext) {
     super(context, { name: 'daemonset', workers: context.options.concurrentSyncs.daemonSet });
-    this.#recorder = context.recorder('daemonset-controller');
     this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
     this.#podControl = new PodControl(context.client, this.#recorder, this.#expectations);
-    this.#daemonSets = context.informers.informer(daemonSets);
     this.#history = new RevisionHistory(context, {
       owners: this.#daemonSets,
       hashLabel: HASH_LABEL,
       releases: true,
       enqueue: (key) => this.queue.add(key),
     });
-    this.#nodes = context.informers.informer(nodes);
     const enqueue = (daemonSet: Stored<DaemonSet>): void => this.enqueuePaced(keyOf(daemonSet));
     this.#daemonSets.addHandlers({
       added: enqueue,

@@ -15,7 +15,7 @@ import {
   type ReplicaSet,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -28,17 +28,13 @@ import { equalIgnoreHash, REVISION } from './plan/revision.ts';
 
 /** Rolls out Deployments by creating, scaling and deleting their ReplicaSets. */
 export class DeploymentController extends KeyedLoop {
-  readonly #deployments: Informer<Deployment>;
-  readonly #replicaSets: Informer<ReplicaSet>;
-  readonly #pods: Informer<Pod>;
-  readonly #recorder: EventRecorder;
+  readonly #deployments = this.context.informers.informer(deployments);
+  readonly #replicaSets = this.context.informers.informer(replicaSets, { indexers: controllerIndex });
+  readonly #pods = this.context.informers.informer(pods, { indexers: controllerIndex });
+  readonly #recorder = this.context.recorder('deployment-controller');
 
   constructor(context: ControllerContext) {
     super(context, { name: 'deployment', workers: context.options.concurrentSyncs.deployment });
-    this.#recorder = context.recorder('deployment-controller');
-    this.#deployments = context.informers.informer(deployments);
-    this.#replicaSets = context.informers.informer(replicaSets, { indexers: controllerIndex });
-    this.#pods = context.informers.informer(pods, { indexers: controllerIndex });
     const enqueue = (deployment: Stored<Deployment>): void => this.queue.add(keyOf(deployment));
     this.#deployments.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
     this.#replicaSets.addHandlers({

@@ -12,17 +12,13 @@ import {
   semanticDeepEqual,
   splitKey,
   statefulSets,
-  type Deployment,
   type KubeObject,
   type OwnerReference,
   type Pod,
   type PodDisruptionBudget,
-  type ReplicaSet,
-  type ReplicationController,
   type Selector,
-  type StatefulSet,
 } from '@naru/api';
-import { SelectorCache, unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { SelectorCache, unlessGone, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -40,27 +36,20 @@ type Scaled = Pick<KubeObject, 'metadata'> & { spec?: { replicas?: number } };
 
 /** Maintains the status of PodDisruptionBudgets, which the API server uses to admit evictions. */
 export class DisruptionController extends KeyedLoop {
-  readonly #budgets: Informer<PodDisruptionBudget>;
-  readonly #pods: Informer<Pod>;
-  readonly #deployments: Informer<Deployment>;
-  readonly #replicaSets: Informer<ReplicaSet>;
-  readonly #statefulSets: Informer<StatefulSet>;
-  readonly #replicationControllers: Informer<ReplicationController>;
+  readonly #budgets = this.context.informers.informer(podDisruptionBudgets);
+  readonly #pods = this.context.informers.informer(pods, { indexers: labelIndex });
+  readonly #deployments = this.context.informers.informer(deployments);
+  readonly #replicaSets = this.context.informers.informer(replicaSets);
+  readonly #statefulSets = this.context.informers.informer(statefulSets);
+  readonly #replicationControllers = this.context.informers.informer(replicationControllers);
   readonly #scales: ScaleClient;
-  readonly #recorder: EventRecorder;
+  readonly #recorder = this.context.recorder('controllermanager');
   readonly #cleaner: StaleConditionCleaner;
 
   constructor(context: ControllerContext) {
     super(context, { name: 'disruption', workers: context.options.concurrentSyncs.disruption });
-    this.#recorder = context.recorder('controllermanager');
     this.#cleaner = new StaleConditionCleaner(context);
     this.#scales = new ScaleClient(context.client);
-    this.#budgets = context.informers.informer(podDisruptionBudgets);
-    this.#pods = context.informers.informer(pods, { indexers: labelIndex });
-    this.#deployments = context.informers.informer(deployments);
-    this.#replicaSets = context.informers.informer(replicaSets);
-    this.#statefulSets = context.informers.informer(statefulSets);
-    this.#replicationControllers = context.informers.informer(replicationControllers);
     const enqueue = (budget: PodDisruptionBudget): void => this.queue.add(keyOf(budget));
     this.#budgets.addHandlers({ added: enqueue, updated: enqueue });
     const selectors = new SelectorCache(this.#budgets, ({ spec }) => labelSelectorFrom(spec?.selector));

@@ -1,16 +1,15 @@
 import { formatTime, keyOf, pods, splitKey, type Pod } from '@naru/api';
-import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { staleConditionLeftMs } from './plan.ts';
 
 /** Resets the DisruptionTarget condition of a pod whose eviction or preemption did not go on to delete it. */
 export class StaleConditionCleaner extends KeyedLoop {
-  readonly #pods: Informer<Pod>;
+  readonly #pods = this.context.informers.informer(pods);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'stale_pod_disruption' });
-    this.#pods = context.informers.informer(pods);
     const changed = (pod: Pod): void => {
       if (staleConditionLeftMs(pod, context.clock.now()) !== undefined) this.queue.add(keyOf(pod));
     };

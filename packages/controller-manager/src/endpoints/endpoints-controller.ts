@@ -10,11 +10,9 @@ import {
   splitKey,
   wellKnownAnnotations,
   type Endpoints,
-  type Pod,
-  type Service,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
+import { unlessGone } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { enqueueAffectedServices, podSelectorOf } from '../endpointslice/service-selection.ts';
@@ -26,18 +24,14 @@ import { listedPods, planEndpoints } from './plan.ts';
 
 /** Syncs the Endpoints of each Service that has a selector with its pods. */
 export class EndpointsController extends KeyedLoop {
-  readonly #services: Informer<Service>;
-  readonly #pods: Informer<Pod>;
-  readonly #endpoints: Informer<Endpoints>;
-  readonly #recorder: EventRecorder;
+  readonly #services = this.context.informers.informer(services);
+  readonly #pods = this.context.informers.informer(pods, { indexers: labelIndex });
+  readonly #endpoints = this.context.informers.informer(endpoints);
+  readonly #recorder = this.context.recorder('endpoint-controller');
   readonly #triggerTimes = new TriggerTimes();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'endpoint', workers: context.options.concurrentSyncs.endpoint });
-    this.#recorder = context.recorder('endpoint-controller');
-    this.#services = context.informers.informer(services);
-    this.#pods = context.informers.informer(pods, { indexers: labelIndex });
-    this.#endpoints = context.informers.informer(endpoints);
     enqueueAffectedServices(this.#services, this.#pods, (key) => this.enqueuePaced(key));
     // Restore Endpoints that another client changed or deleted. `start` handles those of Services deleted during downtime.
     const present = (each: Stored<Endpoints>): void => {

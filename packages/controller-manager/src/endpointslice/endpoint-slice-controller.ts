@@ -8,13 +8,12 @@ import {
   services,
   splitKey,
   wellKnownLabels,
-  type EndpointSlice,
   type Node,
   type Pod,
   type Service,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import type { ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -33,29 +32,24 @@ const TOPOLOGY_AWARE = 'topologyAware';
 
 /** Syncs the EndpointSlices of each Service that has a selector with its pods. */
 export class EndpointSliceController extends KeyedLoop {
-  readonly #services: Informer<Service>;
-  readonly #pods: Informer<Pod>;
-  readonly #nodes: Informer<Node>;
-  readonly #slices: Informer<EndpointSlice>;
+  readonly #services = this.context.informers.informer(services, {
+    indexers: { [TOPOLOGY_AWARE]: (service) => (isTopologyAware(service) ? ['true'] : []) },
+  });
+  readonly #pods = this.context.informers.informer(pods, {
+    indexers: { ...labelIndex, [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] },
+  });
+  readonly #nodes = this.context.informers.informer(nodes);
+  readonly #slices = this.context.informers.informer(endpointSlices, {
+    indexers: { [BY_SERVICE]: (slice) => (isManagedBy(slice, CONTROLLER_NAME) ? [serviceKeyOf(slice)] : []) },
+  });
   readonly #tracker: SliceTracker;
   readonly #triggerTimes = new TriggerTimes();
   /** Keys of the Services for which topology-aware routing was last reported as enabled. */
   readonly #hinted = new Set<string>();
-  readonly #recorder: EventRecorder;
+  readonly #recorder = this.context.recorder('endpoint-slice-controller');
 
   constructor(context: ControllerContext) {
     super(context, { name: 'endpoint_slice', workers: context.options.concurrentSyncs.service });
-    this.#recorder = context.recorder('endpoint-slice-controller');
-    this.#services = context.informers.informer(services, {
-      indexers: { [TOPOLOGY_AWARE]: (service) => (isTopologyAware(service) ? ['true'] : []) },
-    });
-    this.#pods = context.informers.informer(pods, {
-      indexers: { ...labelIndex, [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] },
-    });
-    this.#nodes = context.informers.informer(nodes);
-    this.#slices = context.informers.informer(endpointSlices, {
-      indexers: { [BY_SERVICE]: (slice) => (isManagedBy(slice, CONTROLLER_NAME) ? [serviceKeyOf(slice)] : []) },
-    });
     const { queue } = this;
     const podChanged = enqueueAffectedServices(this.#services, this.#pods, (key) => this.enqueuePaced(key));
     this.#tracker = new SliceTracker(this.#slices, CONTROLLER_NAME, (key) => this.enqueuePaced(key));

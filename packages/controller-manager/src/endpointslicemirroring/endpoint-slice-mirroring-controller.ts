@@ -6,11 +6,9 @@ import {
   services,
   splitKey,
   type Endpoints,
-  type EndpointSlice,
   type Service,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isManagedBy, SliceTracker } from '../endpointslice/slice-tracker.ts';
@@ -22,22 +20,18 @@ const BY_SERVICE = 'mirrored-service';
 
 /** Mirrors the user-managed Endpoints of Services without a selector to EndpointSlices. */
 export class EndpointSliceMirroringController extends KeyedLoop {
-  readonly #services: Informer<Service>;
-  readonly #endpoints: Informer<Endpoints>;
-  readonly #slices: Informer<EndpointSlice>;
+  readonly #services = this.context.informers.informer(services);
+  readonly #endpoints = this.context.informers.informer(endpoints);
+  readonly #slices = this.context.informers.informer(endpointSlices, {
+    indexers: { [BY_SERVICE]: (slice) => (isManagedBy(slice, CONTROLLER_NAME) ? [serviceKeyOf(slice)] : []) },
+  });
   readonly #tracker: SliceTracker;
-  readonly #recorder: EventRecorder;
+  readonly #recorder = this.context.recorder('endpoint-slice-mirroring-controller');
 
   constructor(context: ControllerContext) {
     super(context, {
       name: 'endpoint_slice_mirroring',
       workers: context.options.concurrentSyncs.mirroringServiceEndpoint,
-    });
-    this.#recorder = context.recorder('endpoint-slice-mirroring-controller');
-    this.#services = context.informers.informer(services);
-    this.#endpoints = context.informers.informer(endpoints);
-    this.#slices = context.informers.informer(endpointSlices, {
-      indexers: { [BY_SERVICE]: (slice) => (isManagedBy(slice, CONTROLLER_NAME) ? [serviceKeyOf(slice)] : []) },
     });
     const { queue } = this;
     const enqueue = (object: Stored<Service> | Endpoints): void => queue.add(keyOf(object));

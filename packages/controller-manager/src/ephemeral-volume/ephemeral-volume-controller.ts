@@ -10,7 +10,6 @@ import {
   type PersistentVolumeClaim,
   type Pod,
 } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -18,15 +17,12 @@ import { BY_CLAIM, claimIndex } from '../persistentvolume/claim-index.ts';
 
 /** Creates the PVCs of generic ephemeral volumes. The pod owns each PVC, so they are garbage collected together. */
 export class EphemeralVolumeController extends KeyedLoop {
-  readonly #pods: Informer<Pod>;
-  readonly #claims: Informer<PersistentVolumeClaim>;
-  readonly #recorder: EventRecorder;
+  readonly #pods = this.context.informers.informer(pods, { indexers: claimIndex });
+  readonly #claims = this.context.informers.informer(persistentVolumeClaims);
+  readonly #recorder = this.context.recorder('ephemeral_volume');
 
   constructor(context: ControllerContext) {
     super(context, { name: 'ephemeral_volume', workers: context.options.concurrentSyncs.ephemeralVolume });
-    this.#recorder = context.recorder('ephemeral_volume');
-    this.#pods = context.informers.informer(pods, { indexers: claimIndex });
-    this.#claims = context.informers.informer(persistentVolumeClaims);
     const enqueue = (pod: Pod): void => {
       if (pod.spec?.volumes?.some(({ ephemeral }) => ephemeral !== undefined) === true) this.queue.add(keyOf(pod));
     };

@@ -16,7 +16,7 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import { listAll, unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { listAll, unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -50,7 +50,7 @@ const unchanged: PodChanges = { action: 'reconciling', created: 0, deleted: [] }
 
 /** Runs the pods of Jobs until enough have succeeded or too many failed. */
 export class JobController extends KeyedLoop {
-  readonly #jobs: Informer<Job>;
+  readonly #jobs = this.context.informers.informer(jobs);
   readonly #owned: OwnedPods<Job>;
   readonly #orphans: OrphanPods;
   readonly #expectations: Expectations;
@@ -60,16 +60,14 @@ export class JobController extends KeyedLoop {
   readonly #backoffs = new Map<string, { readonly jobUid: string; readonly backoff: Backoff }>();
   /** Keys of Jobs whose last pod creation failed. The pod may exist anyway, if only the response was lost. */
   readonly #inDoubt = new Set<string>();
-  readonly #recorder: EventRecorder;
+  readonly #recorder = this.context.recorder('job-controller');
   readonly #metrics: JobMetrics;
 
   constructor(context: ControllerContext) {
     super(context, { name: 'job', workers: context.options.concurrentSyncs.job, backoff: retryBackoff });
-    this.#recorder = context.recorder('job-controller');
     this.#metrics = new JobMetrics(context.registry);
     this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
     this.#podControl = new PodControl(context.client, this.#recorder, this.#expectations);
-    this.#jobs = context.informers.informer(jobs);
     this.#owned = new OwnedPods(context, {
       owners: this.#jobs,
       ownerResource: jobs,

@@ -14,13 +14,12 @@ import {
   storageClassNameOf,
   volumeAnnotations,
   volumeMatchesNode,
-  type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
+import { unlessGone } from '@naru/client';
 import { messageOf, timeoutSignal } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -39,20 +38,15 @@ const RESTORE_DELAY_MS = 10_000;
  */
 export class LocalVolumeProvisioner extends KeyedLoop {
   readonly #className: string;
-  readonly #claims: Informer<PersistentVolumeClaim>;
-  readonly #volumes: Informer<PersistentVolume>;
-  readonly #classes: Informer<StorageClass>;
-  readonly #nodes: Informer<Node>;
-  readonly #recorder: EventRecorder;
+  readonly #claims = this.context.informers.informer(persistentVolumeClaims);
+  readonly #volumes = this.context.informers.informer(persistentVolumes);
+  readonly #classes = this.context.informers.informer(storageClasses);
+  readonly #nodes = this.context.informers.informer(nodes);
+  readonly #recorder = this.context.recorder(LOCAL_PROVISIONER);
 
   constructor(context: ControllerContext, className: string) {
     super(context, { name: 'local-volume-provisioner', workers: WORKERS });
     this.#className = className;
-    this.#recorder = context.recorder(LOCAL_PROVISIONER);
-    this.#claims = context.informers.informer(persistentVolumeClaims);
-    this.#volumes = context.informers.informer(persistentVolumes);
-    this.#classes = context.informers.informer(storageClasses);
-    this.#nodes = context.informers.informer(nodes);
     const claimChanged = (claim: PersistentVolumeClaim): void => this.queue.add(`claims/${keyOf(claim)}`);
     const volumeChanged = (volume: PersistentVolume): void => {
       if (isLocalVolume(volume)) this.queue.add(`volumes/${keyOf(volume)}`);

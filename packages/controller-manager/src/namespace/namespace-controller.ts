@@ -6,11 +6,10 @@ import {
   namespaces,
   pods,
   type Namespace,
-  type Pod,
   type Resource,
   type Stored,
 } from '@naru/api';
-import { listAll, unlessGone, type Informer, type ReconcileResult } from '@naru/client';
+import { listAll, unlessGone, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -30,14 +29,12 @@ const RECHECK_MS_MAX = 15_000;
 
 /** Deletes the contents of terminating namespaces, then removes their `kubernetes` finalizer. */
 export class NamespaceController extends KeyedLoop {
-  readonly #namespaces: Informer<Namespace>;
-  readonly #pods: Informer<Pod>;
+  readonly #namespaces = this.context.informers.informer(namespaces);
+  readonly #pods = this.context.informers.informer(pods);
   readonly #rechecks = new Map<string, number>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'namespace', workers: context.options.concurrentSyncs.namespace });
-    this.#namespaces = context.informers.informer(namespaces);
-    this.#pods = context.informers.informer(pods);
     const { queue } = this;
     const changed = ({ metadata }: Stored<Namespace>): void => {
       if (metadata.deletionTimestamp !== undefined) queue.add(metadata.name);

@@ -11,7 +11,7 @@ import {
   type Node,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
+import type { Informer } from '@naru/client';
 import { messageOf, UsageError } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -26,7 +26,7 @@ export class NodeIpamController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
   /** The primary family comes first. */
   readonly #sets = new Map<IpFamilyName, NodeCidrs>();
-  readonly #recorder: EventRecorder;
+  readonly #recorder = this.context.recorder('cidrAllocator');
   /** The CIDRs of each node's failed patch, which may have been applied. They stay reserved for its retry. */
   readonly #unconfirmed = new Map<string, readonly string[]>();
 
@@ -54,7 +54,6 @@ export class NodeIpamController extends KeyedLoop {
         cause: error,
       });
     }
-    this.#recorder = context.recorder('cidrAllocator');
     this.#nodes = context.informers.informer(nodes, {
       indexers: { [UNALLOCATED]: (node) => (this.#missingIn(node).length > 0 ? ['true'] : []) },
     });

@@ -8,10 +8,9 @@ import {
   pods,
   type Lease,
   type Node,
-  type Pod,
   type Stored,
 } from '@naru/api';
-import { listAll, unlessGone, type EventRecorder, type Informer } from '@naru/client';
+import { listAll, unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { NODE_WORKERS } from '../node-patcher.ts';
@@ -32,10 +31,12 @@ const BY_NODE = 'node';
 
 /** Detects nodes that miss their heartbeats, and taints nodes according to their conditions. */
 export class NodeLifecycleController extends KeyedLoop {
-  readonly #nodes: Informer<Node>;
-  readonly #leases: Informer<Lease>;
-  readonly #pods: Informer<Pod>;
-  readonly #recorder: EventRecorder;
+  readonly #nodes = this.context.informers.informer(nodes);
+  readonly #leases = this.context.informers.informer(leases, { namespace: LEASE_NAMESPACE });
+  readonly #pods = this.context.informers.informer(pods, {
+    indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] },
+  });
+  readonly #recorder = this.context.recorder('node-controller');
   readonly #health = new Map<string, NodeHealth>();
   /** Lease renew times read directly from the API server, by node name. */
   readonly #renewTimes = new Map<string, string>();
@@ -50,10 +51,6 @@ export class NodeLifecycleController extends KeyedLoop {
 
   constructor(context: ControllerContext) {
     super(context, { name: 'node_lifecycle_controller', workers: NODE_WORKERS });
-    this.#recorder = context.recorder('node-controller');
-    this.#nodes = context.informers.informer(nodes);
-    this.#leases = context.informers.informer(leases, { namespace: LEASE_NAMESPACE });
-    this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });
     const enqueue = (node: Stored<Node>): void => {
       this.#observe(node);
       this.queue.add(node.metadata.name);

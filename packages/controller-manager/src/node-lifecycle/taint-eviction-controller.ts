@@ -1,5 +1,4 @@
 import { equalJson, keyOf, nodes, pods, splitKey, type Node, type Pod, type Stored } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { evictPod } from './evict-pod.ts';
@@ -9,17 +8,16 @@ const BY_NODE = 'node';
 
 /** Deletes pods that do not tolerate their node's NoExecute taints, or whose tolerationSeconds have expired. */
 export class TaintEvictionController extends KeyedLoop {
-  readonly #nodes: Informer<Node>;
-  readonly #pods: Informer<Pod>;
-  readonly #recorder: EventRecorder;
+  readonly #nodes = this.context.informers.informer(nodes);
+  readonly #pods = this.context.informers.informer(pods, {
+    indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] },
+  });
+  readonly #recorder = this.context.recorder('taint-eviction-controller');
   /** When each pod's toleration expires, in monotonic time, by pod UID. As upstream, other tolerationSeconds do not move it. */
   readonly #deadlines = new Map<string, number>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'noexec_taint_pod', workers: 8 });
-    this.#recorder = context.recorder('taint-eviction-controller');
-    this.#nodes = context.informers.informer(nodes);
-    this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });
     this.#nodes.addHandlers({
       added: (node) => this.#nodeChanged(node),
       updated: (node, old) => {

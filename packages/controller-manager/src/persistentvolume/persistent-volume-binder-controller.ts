@@ -11,11 +11,10 @@ import {
   volumeAnnotations,
   type PersistentVolume,
   type PersistentVolumeClaim,
-  type Pod,
   type StorageClass,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventNote, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type EventNote, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex } from './claim-index.ts';
@@ -40,30 +39,24 @@ type VolumePhase = 'Available' | 'Bound' | 'Released' | 'Failed';
  * in between resumes from the stored state.
  */
 export class PersistentVolumeBinderController extends KeyedLoop {
-  readonly #claims: Informer<PersistentVolumeClaim>;
-  readonly #volumes: Informer<PersistentVolume>;
-  readonly #classes: Informer<StorageClass>;
-  readonly #pods: Informer<Pod>;
-  readonly #recorder: EventRecorder;
+  readonly #claims = this.context.informers.informer(persistentVolumeClaims, {
+    indexers: {
+      [UNBOUND]: (claim) => ((claim.spec?.volumeName ?? '') === '' ? [storageClassNameOf(claim) ?? ''] : []),
+    },
+  });
+  readonly #volumes = this.context.informers.informer(persistentVolumes, {
+    indexers: {
+      [BY_CLAIM_REF]: claimRefKeyOf,
+      [AVAILABLE]: (volume) => (volume.spec?.claimRef === undefined ? [storageClassNameOf(volume) ?? ''] : []),
+    },
+  });
+  readonly #classes = this.context.informers.informer(storageClasses);
+  readonly #pods = this.context.informers.informer(pods, { indexers: claimIndex });
+  readonly #recorder = this.context.recorder('persistentvolume-controller');
 
   constructor(context: ControllerContext) {
     // A single worker, because two could pick the same volume for different claims.
     super(context, { name: 'claims' });
-    const { informers } = context;
-    this.#recorder = context.recorder('persistentvolume-controller');
-    this.#claims = informers.informer(persistentVolumeClaims, {
-      indexers: {
-        [UNBOUND]: (claim) => ((claim.spec?.volumeName ?? '') === '' ? [storageClassNameOf(claim) ?? ''] : []),
-      },
-    });
-    this.#volumes = informers.informer(persistentVolumes, {
-      indexers: {
-        [BY_CLAIM_REF]: claimRefKeyOf,
-        [AVAILABLE]: (volume) => (volume.spec?.claimRef === undefined ? [storageClassNameOf(volume) ?? ''] : []),
-      },
-    });
-    this.#classes = informers.informer(storageClasses);
-    this.#pods = informers.informer(pods, { indexers: claimIndex });
     this.#watchClaims();
     this.#watchVolumes();
     const classChanged = ({ metadata }: Stored<StorageClass>): void => {

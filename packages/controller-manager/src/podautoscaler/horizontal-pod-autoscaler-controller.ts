@@ -19,7 +19,7 @@ import {
   type Selector,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -45,13 +45,13 @@ interface Outcome {
 
 /** Scales the target of each HorizontalPodAutoscaler according to its metrics. */
 export class HorizontalPodAutoscalerController extends KeyedLoop {
-  readonly #autoscalers: Informer<HorizontalPodAutoscaler>;
-  readonly #pods: Informer<Pod>;
+  readonly #autoscalers = this.context.informers.informer(horizontalPodAutoscalers);
+  readonly #pods = this.context.informers.informer(pods, { indexers: labelIndex });
   /** Only virtual time needs them. */
   readonly #apiServices: Informer<APIService> | undefined;
   readonly #scales: ScaleClient;
   readonly #metrics: MetricsReader;
-  readonly #recorder: EventRecorder;
+  readonly #recorder = this.context.recorder('horizontal-pod-autoscaler');
   /** Each autoscaler's recommendations and scale events during this leadership term. */
   readonly #histories = new Map<string, History>();
   /** The pod selector that each autoscaler last used. */
@@ -62,11 +62,8 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       name: 'horizontalpodautoscaler',
       workers: context.options.concurrentSyncs.horizontalPodAutoscaler,
     });
-    this.#recorder = context.recorder('horizontal-pod-autoscaler');
     this.#scales = new ScaleClient(context.client);
     this.#metrics = new MetricsReader(context.client, this.#scales);
-    this.#autoscalers = context.informers.informer(horizontalPodAutoscalers);
-    this.#pods = context.informers.informer(pods, { indexers: labelIndex });
     this.#apiServices = context.clock.virtual === undefined ? undefined : context.informers.informer(apiServices);
     this.#autoscalers.addHandlers({
       added: (autoscaler) => this.queue.add(keyOf(autoscaler)),

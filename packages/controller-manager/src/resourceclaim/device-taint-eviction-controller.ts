@@ -17,7 +17,7 @@ import {
   type ResourceSlice,
   type Stored,
 } from '@naru/api';
-import { Controller, unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { Controller, unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { evictPod } from '../node-lifecycle/evict-pod.ts';
@@ -61,11 +61,18 @@ const poolOf = ({ spec }: ResourceSlice): string => `${spec.driver}/${spec.pool.
  * from a ResourceSlice or a DeviceTaintRule. A key is that of a claim.
  */
 export class DeviceTaintEvictionController extends KeyedLoop {
-  readonly #pods: Informer<Pod>;
-  readonly #claims: Informer<ResourceClaim>;
-  readonly #slices: Informer<ResourceSlice>;
-  readonly #rules: Informer<DeviceTaintRule>;
-  readonly #recorder: EventRecorder;
+  readonly #pods = this.context.informers.informer(pods);
+  readonly #claims = this.context.informers.informer(resourceClaims, {
+    indexers: {
+      [BY_POOL]: (claim) => [...new Set(resultsOf(claim).map(({ driver, pool }) => `${driver}/${pool}`))],
+      [BY_CONSUMER]: (claim) => podConsumersOf(claim).map(({ uid }) => uid),
+    },
+  });
+  readonly #slices = this.context.informers.informer(resourceSlices, {
+    indexers: { [BY_POOL]: (slice) => [poolOf(slice)] },
+  });
+  readonly #rules = this.context.informers.informer(deviceTaintRules);
+  readonly #recorder = this.context.recorder('device-taint-eviction-controller');
   /** Writes the rules' statuses. A key is the name of a rule. */
   readonly #ruleStatuses: Controller;
   /** The UIDs of the pods that each rule has evicted in this leadership term, by the rule's UID. */
@@ -73,23 +80,13 @@ export class DeviceTaintEvictionController extends KeyedLoop {
 
   constructor(context: ControllerContext) {
     super(context, { name: 'device-taint-eviction-controller' });
-    const { informers, clock, logger, registry } = context;
+    const { clock, logger, registry } = context;
     this.#ruleStatuses = new Controller({
       name: 'device-taint-rule-status',
       clock,
       logger,
       registry,
       reconcile: async (name, { signal }) => await this.#report(name, signal),
-    });
-    this.#recorder = context.recorder('device-taint-eviction-controller');
-    this.#pods = informers.informer(pods);
-    this.#slices = informers.informer(resourceSlices, { indexers: { [BY_POOL]: (slice) => [poolOf(slice)] } });
-    this.#rules = informers.informer(deviceTaintRules);
-    this.#claims = informers.informer(resourceClaims, {
-      indexers: {
-        [BY_POOL]: (claim) => [...new Set(resultsOf(claim).map(({ driver, pool }) => `${driver}/${pool}`))],
-        [BY_CONSUMER]: (claim) => podConsumersOf(claim).map(({ uid }) => uid),
-      },
     });
     const enqueue = (claims: readonly ResourceClaim[]): void => {
       for (const claim of claims) this.queue.add(keyOf(claim));

@@ -10,10 +10,9 @@ import {
   splitKey,
   type Pod,
   type ResourceClaim,
-  type ResourceClaimTemplate,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import type { ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -61,17 +60,13 @@ function podUidsOf(claim: ResourceClaim): readonly string[] {
  * last consumer is done. The scheduler allocates claims.
  */
 export class ResourceClaimController extends KeyedLoop {
-  readonly #pods: Informer<Pod>;
-  readonly #claims: Informer<ResourceClaim>;
-  readonly #templates: Informer<ResourceClaimTemplate>;
-  readonly #recorder: EventRecorder;
+  readonly #pods = this.context.informers.informer(pods, { indexers: { [BY_REFERENCE]: referencesOf } });
+  readonly #claims = this.context.informers.informer(resourceClaims, { indexers: { [BY_POD]: podUidsOf } });
+  readonly #templates = this.context.informers.informer(resourceClaimTemplates);
+  readonly #recorder = this.context.recorder('resource_claim');
 
   constructor(context: ControllerContext) {
     super(context, { name: 'resource_claim', workers: context.options.concurrentSyncs.resourceClaim });
-    this.#recorder = context.recorder('resource_claim');
-    this.#pods = context.informers.informer(pods, { indexers: { [BY_REFERENCE]: referencesOf } });
-    this.#claims = context.informers.informer(resourceClaims, { indexers: { [BY_POD]: podUidsOf } });
-    this.#templates = context.informers.informer(resourceClaimTemplates);
 
     const enqueueClaimsOf = ({ metadata }: Stored<Pod>): void => {
       for (const claim of this.#claims.byIndex(BY_POD, metadata.uid)) this.queue.add(CLAIM + keyOf(claim));

@@ -16,9 +16,8 @@ import {
   type RelatedObjects,
   type Resource,
   type ResourceClaim,
-  type ResourceQuota,
 } from '@naru/api';
-import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { CountedObjects } from './counted-objects.ts';
@@ -33,13 +32,12 @@ const DISCOVERY_DELAY_MS = 1000;
 
 /** Recalculates the usage of ResourceQuotas. Between recalculations, quota admission adds newly created objects. */
 export class ResourceQuotaController extends KeyedLoop {
-  readonly #quotas: Informer<ResourceQuota>;
+  readonly #quotas = this.context.informers.informer(resourceQuotas);
   readonly #objects: CountedObjects;
   #signal: AbortSignal | undefined;
 
   constructor(context: ControllerContext) {
     super(context, { name: 'resourcequota_primary', workers: context.options.concurrentSyncs.resourceQuota });
-    this.#quotas = context.informers.informer(resourceQuotas);
     this.#objects = new CountedObjects(context, {
       updated: (kind, object, old) => this.#recountChanged(kind, object, old),
       deleted: (kind, object) => this.#recount(kind, object.metadata.namespace),

@@ -10,7 +10,7 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
+import { unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { balancerAddresses, isOurs, planLoadBalancer, type AddressSources } from './plan.ts';
@@ -31,8 +31,10 @@ export class ServiceLbController extends KeyedLoop {
   readonly #lease: PoolLease | undefined;
   /** Watched only if there is a pool, since a node may have one of its addresses. */
   readonly #nodes: Informer<Node> | undefined;
-  readonly #services: Informer<Service>;
-  readonly #recorder: EventRecorder;
+  readonly #services = this.context.informers.informer(services, {
+    indexers: { [BALANCED]: (service) => (isBalanced(service) ? ['true'] : []) },
+  });
+  readonly #recorder = this.context.recorder('service-controller');
   /** The written Services whose IPs the cache may not show yet, by key. */
   readonly #allocated = new Map<string, Stored<Service>>();
   /** The keys of the Services that lack an address. */
@@ -42,10 +44,6 @@ export class ServiceLbController extends KeyedLoop {
     // A single worker, so that each IP is allocated before the next Service is processed.
     super(context, { name: 'service-lb' });
     this.#sources = { cidrs, pool: pool ?? [] };
-    this.#recorder = context.recorder('service-controller');
-    this.#services = context.informers.informer(services, {
-      indexers: { [BALANCED]: (service) => (isBalanced(service) ? ['true'] : []) },
-    });
     const changed = (service: Service): void => this.queue.add(keyOf(service));
     const released = (): void => {
       // An IP may have been released, so retry the Services that wait for one.

@@ -8,7 +8,6 @@ import {
   type Namespace,
   type Stored,
 } from '@naru/api';
-import type { Informer } from '@naru/client';
 import type { Cancel, DynamicTls } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -18,15 +17,15 @@ import { planRootCa, ROOT_CA_CONFIG_MAP } from './plan.ts';
 /** Publishes the cluster's CA as the ConfigMap `kube-root-ca.crt` in every namespace. */
 export class RootCaPublisher extends KeyedLoop {
   readonly #rootCa: DynamicTls;
-  readonly #namespaces: Informer<Namespace>;
-  readonly #configMaps: Informer<ConfigMap>;
+  readonly #namespaces = this.context.informers.informer(namespaces);
+  readonly #configMaps = this.context.informers.informer(configMaps, {
+    fieldSelector: `metadata.name=${ROOT_CA_CONFIG_MAP}`,
+  });
   readonly #forgetRootCa: Cancel;
 
   constructor(context: ControllerContext, rootCa: DynamicTls) {
     super(context, { name: 'root_ca_cert_publisher' });
     this.#rootCa = rootCa;
-    this.#namespaces = context.informers.informer(namespaces);
-    this.#configMaps = context.informers.informer(configMaps, { fieldSelector: `metadata.name=${ROOT_CA_CONFIG_MAP}` });
     const { queue } = this;
     const enqueue = ({ metadata }: Stored<Namespace>): void => queue.add(metadata.name);
     this.#namespaces.addHandlers({ added: enqueue, updated: enqueue });

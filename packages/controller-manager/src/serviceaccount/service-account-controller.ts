@@ -1,13 +1,4 @@
-import {
-  isAlreadyExists,
-  namespaceOf,
-  namespaces,
-  serviceAccounts,
-  type Namespace,
-  type ServiceAccount,
-  type Stored,
-} from '@naru/api';
-import type { Informer } from '@naru/client';
+import { isAlreadyExists, namespaceOf, namespaces, serviceAccounts, type Namespace, type Stored } from '@naru/api';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
@@ -15,13 +6,11 @@ import { DEFAULT_SERVICE_ACCOUNT, planServiceAccount } from './plan.ts';
 
 /** Creates the `default` ServiceAccount in every namespace, and recreates it if it is deleted. */
 export class ServiceAccountController extends KeyedLoop {
-  readonly #namespaces: Informer<Namespace>;
-  readonly #serviceAccounts: Informer<ServiceAccount>;
+  readonly #namespaces = this.context.informers.informer(namespaces);
+  readonly #serviceAccounts = this.context.informers.informer(serviceAccounts);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'serviceaccount', workers: context.options.concurrentSyncs.serviceAccount });
-    this.#namespaces = context.informers.informer(namespaces);
-    this.#serviceAccounts = context.informers.informer(serviceAccounts);
     const { queue } = this;
     const enqueue = ({ metadata }: Stored<Namespace>): void => queue.add(metadata.name);
     this.#namespaces.addHandlers({ added: enqueue, updated: enqueue });

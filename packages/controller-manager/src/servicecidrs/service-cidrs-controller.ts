@@ -1,13 +1,5 @@
-import {
-  formatTime,
-  ipAddresses,
-  isNotFound,
-  serviceCIDRs,
-  setCondition,
-  type IPAddress,
-  type ServiceCIDR,
-} from '@naru/api';
-import type { Informer, ReconcileResult } from '@naru/client';
+import { formatTime, ipAddresses, isNotFound, serviceCIDRs, setCondition, type ServiceCIDR } from '@naru/api';
+import type { ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { withFinalizer, withoutFinalizer } from '../storage-protection/plan.ts';
@@ -15,13 +7,11 @@ import { FINALIZER, planServiceCidr } from './plan.ts';
 
 /** Sets the Ready condition of ServiceCIDRs, and blocks the deletion of those whose IPs are still in use. */
 export class ServiceCidrsController extends KeyedLoop {
-  readonly #cidrs: Informer<ServiceCIDR>;
-  readonly #addresses: Informer<IPAddress>;
+  readonly #cidrs = this.context.informers.informer(serviceCIDRs);
+  readonly #addresses = this.context.informers.informer(ipAddresses);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'ipaddresses' });
-    this.#cidrs = context.informers.informer(serviceCIDRs);
-    this.#addresses = context.informers.informer(ipAddresses);
     const enqueueAll = (): void => {
       for (const { metadata } of this.#cidrs.list()) this.queue.add(metadata.name);
     };

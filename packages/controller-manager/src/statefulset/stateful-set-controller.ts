@@ -14,7 +14,7 @@ import {
   type StatefulSet,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { planTruncation, REVISION_HASH_LABEL, type HistoryPlan } from '../history/plan.ts';
@@ -30,8 +30,8 @@ import { StatefulPodControl } from './stateful-pod-control.ts';
 
 /** Manages the pods of StatefulSets, which have stable names, ordered rollout and persistent claims. */
 export class StatefulSetController extends KeyedLoop {
-  readonly #statefulSets: Informer<StatefulSet>;
-  readonly #claims: Informer<PersistentVolumeClaim>;
+  readonly #statefulSets = this.context.informers.informer(statefulSets);
+  readonly #claims = this.context.informers.informer(persistentVolumeClaims);
   readonly #owned: OwnedPods<StatefulSet>;
   readonly #history: RevisionHistory<StatefulSet>;
   readonly #expectations: Expectations;
@@ -42,14 +42,12 @@ export class StatefulSetController extends KeyedLoop {
   constructor(context: ControllerContext) {
     super(context, { name: 'statefulset', workers: context.options.concurrentSyncs.statefulSet });
     this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
-    this.#statefulSets = context.informers.informer(statefulSets);
     this.#history = new RevisionHistory(context, {
       owners: this.#statefulSets,
       hashLabel: REVISION_HASH_LABEL,
       releases: false,
       enqueue: (key) => this.queue.add(key),
     });
-    this.#claims = context.informers.informer(persistentVolumeClaims);
     this.#podControl = new StatefulPodControl(context.client, context.recorder('statefulset-controller'), this.#claims);
     const enqueue = (statefulSet: Stored<StatefulSet>): void => this.queue.add(keyOf(statefulSet));
     this.#statefulSets.addHandlers({

@@ -1,16 +1,15 @@
 import { persistentVolumes, wellKnownFinalizers, type PersistentVolume, type Stored } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isVolumeBound, planFinalizer, withFinalizer, withoutFinalizer } from './plan.ts';
 
 /** Adds the protection finalizer to PVs, and removes it from a terminating PV once it is not bound. */
 export class PvProtectionController extends KeyedLoop {
-  readonly #volumes: Informer<PersistentVolume>;
+  readonly #volumes = this.context.informers.informer(persistentVolumes);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'pvprotection' });
-    this.#volumes = context.informers.informer(persistentVolumes);
     const enqueue = (volume: Stored<PersistentVolume>): void => {
       if (planFinalizer(volume, wellKnownFinalizers.pvProtection) !== undefined) this.queue.add(volume.metadata.name);
     };

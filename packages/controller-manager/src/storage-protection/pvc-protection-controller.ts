@@ -11,7 +11,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
 } from '@naru/api';
-import { listAll, unlessGone, type Informer } from '@naru/client';
+import { listAll, unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
@@ -27,13 +27,11 @@ import {
 
 /** Tracks which PVCs are in use: it maintains their `Unused` condition, and the finalizer that keeps a used PVC from being deleted. */
 export class PvcProtectionController extends KeyedLoop {
-  readonly #claims: Informer<PersistentVolumeClaim>;
-  readonly #pods: Informer<Pod>;
+  readonly #claims = this.context.informers.informer(persistentVolumeClaims);
+  readonly #pods = this.context.informers.informer(pods, { indexers: claimIndex });
 
   constructor(context: ControllerContext) {
     super(context, { name: 'pvcprotection' });
-    this.#claims = context.informers.informer(persistentVolumeClaims);
-    this.#pods = context.informers.informer(pods, { indexers: claimIndex });
     const { queue } = this;
     const enqueue = (claim: PersistentVolumeClaim): void => queue.add(keyOf(claim));
     this.#claims.addHandlers({ added: enqueue, updated: enqueue });

@@ -7,7 +7,7 @@ import {
   type PersistentVolumeClaim,
   type VolumeAttributesClass,
 } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { attributesClassesOf, planFinalizer, withFinalizer, withoutFinalizer } from './plan.ts';
@@ -16,15 +16,12 @@ type User = PersistentVolume | PersistentVolumeClaim;
 
 /** Adds the protection finalizer to VolumeAttributesClasses, and removes it from a terminating one that no PV or PVC uses. */
 export class VacProtectionController extends KeyedLoop {
-  readonly #classes: Informer<VolumeAttributesClass>;
-  readonly #volumes: Informer<PersistentVolume>;
-  readonly #claims: Informer<PersistentVolumeClaim>;
+  readonly #classes = this.context.informers.informer(volumeAttributesClasses);
+  readonly #volumes = this.context.informers.informer(persistentVolumes);
+  readonly #claims = this.context.informers.informer(persistentVolumeClaims);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'vacprotection' });
-    this.#classes = context.informers.informer(volumeAttributesClasses);
-    this.#volumes = context.informers.informer(persistentVolumes);
-    this.#claims = context.informers.informer(persistentVolumeClaims);
     const enqueue = ({ metadata }: VolumeAttributesClass): void => this.queue.add(metadata.name ?? '');
     this.#classes.addHandlers({ added: enqueue, updated: enqueue });
     const release = (user: User): void => {

@@ -9,9 +9,8 @@ import {
   setCondition,
   storageVersionMigrations,
   type Resource,
-  type StorageVersionMigration,
 } from '@naru/api';
-import { listPages, unlessGone, type Informer } from '@naru/client';
+import { listPages, unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -27,13 +26,12 @@ const VERBS = ['update', 'patch', 'list'] as const;
  * in the current version and with the current encryption key. Each sync takes one step, and its write triggers the next.
  */
 export class StorageVersionMigrator extends KeyedLoop {
-  readonly #migrations: Informer<StorageVersionMigration>;
+  readonly #migrations = this.context.informers.informer(storageVersionMigrations, {
+    indexers: { [BY_TARGET]: (migration) => [targetOf(migration)] },
+  });
 
   constructor(context: ControllerContext) {
     super(context, { name: 'storage-version-migrator-controller', workers: 5 });
-    this.#migrations = context.informers.informer(storageVersionMigrations, {
-      indexers: { [BY_TARGET]: (migration) => [targetOf(migration)] },
-    });
     const enqueue = (migration: Migration): void => this.queue.add(targetOf(migration));
     this.#migrations.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
   }

@@ -1,16 +1,15 @@
 import { isNotFound, jobs, keyOf, splitKey, type Job } from '@naru/api';
-import type { Informer, ReconcileResult } from '@naru/client';
+import type { ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { ttlLeftMs } from './plan.ts';
 
 /** Deletes finished Jobs once their `ttlSecondsAfterFinished` has elapsed. */
 export class TtlAfterFinishedController extends KeyedLoop {
-  readonly #jobs: Informer<Job>;
+  readonly #jobs = this.context.informers.informer(jobs);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'ttl_jobs_to_delete', workers: context.options.concurrentSyncs.ttlAfterFinished });
-    this.#jobs = context.informers.informer(jobs);
     const enqueue = (job: Job): void => {
       if (ttlLeftMs(job, 0) !== undefined) this.queue.add(keyOf(job));
     };

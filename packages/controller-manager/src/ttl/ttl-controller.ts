@@ -1,5 +1,5 @@
 import { nodes, type Node, type Stored } from '@naru/api';
-import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { NODE_WORKERS } from '../node-patcher.ts';
@@ -7,12 +7,11 @@ import { TTL_ANNOTATION, ttlSeconds } from './plan.ts';
 
 /** Annotates nodes with the TTL for which kubelets may cache Secrets and ConfigMaps. */
 export class TtlController extends KeyedLoop {
-  readonly #nodes: Informer<Node>;
+  readonly #nodes = this.context.informers.informer(nodes);
   #nodeCount = 0;
 
   constructor(context: ControllerContext) {
     super(context, { name: 'ttlcontroller', workers: NODE_WORKERS });
-    this.#nodes = context.informers.informer(nodes);
     this.#nodes.addHandlers({ added: () => this.#nodeCount++, deleted: () => this.#nodeCount-- });
     const enqueue = ({ metadata }: Stored<Node>): void => this.queue.add(metadata.name);
     // Nodes are updated regularly, so a change in cluster size reaches all of them without a full resync.

@@ -1,17 +1,14 @@
 import { keyOf, persistentVolumeClaims, splitKey, storageOf, type PersistentVolumeClaim } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 
 /** Records an ExternalExpanding event on PVCs that request more storage. The resize itself is left to the provisioner. */
 export class PersistentVolumeExpanderController extends KeyedLoop {
-  readonly #claims: Informer<PersistentVolumeClaim>;
-  readonly #recorder: EventRecorder;
+  readonly #claims = this.context.informers.informer(persistentVolumeClaims);
+  readonly #recorder = this.context.recorder('volume_expand');
 
   constructor(context: ControllerContext) {
     super(context, { name: 'volume_expand' });
-    this.#recorder = context.recorder('volume_expand');
-    this.#claims = context.informers.informer(persistentVolumeClaims);
     this.#claims.addHandlers({
       updated: (claim, old) => {
         if (requestOf(claim).compare(requestOf(old)) > 0) this.queue.add(keyOf(claim));
