@@ -1,11 +1,14 @@
 export type * from './client.ts';
 export { newCompactingTransform } from './compacting-transform.ts';
+export { connectComponent } from './connect-component.ts';
 export { Controller, type ControllerOptions, type ReconcileResult } from './controller.ts';
 export { DelegatingAuthenticator, type Caller } from './delegating-authenticator.ts';
 export { DelegatingAuthorizer } from './delegating-authorizer.ts';
 export { EventRecorder, type EventNote } from './event-recorder.ts';
 export { withFailover } from './failover.ts';
+export { getByKey } from './get-by-key.ts';
 export { Http2Pool, type PooledConnection } from './http2/http2-pool.ts';
+export { ignoreErrors } from './ignore-errors.ts';
 export type * from './informer.ts';
 export { InformerPartitions } from './informer-partitions.ts';
 export { InstanceRegistry, type InstanceRegistryOptions } from './instance-registry.ts';
