@@ -1,24 +1,13 @@
 import { setImmediate } from 'node:timers/promises';
 import { addonNames, nodes, type Cidr, type Service } from '@naru/api';
 import {
+  connectComponent,
   InstanceRegistry,
   newInstanceSlice,
-  RestClient,
   ServicePublisher,
-  SharedInformerFactory,
-  withoutManagedFields,
   type RestClientOptions,
 } from '@naru/client';
-import {
-  collectProcessMetrics,
-  HealthServer,
-  isPortInUse,
-  RestClientMetrics,
-  type Component,
-  type Environment,
-  type HostPort,
-} from '@naru/component';
-import { Registry } from 'prom-client';
+import { HealthServer, isPortInUse, type Component, type Environment, type HostPort } from '@naru/component';
 import { allowedClients } from './allowed-clients.ts';
 import { ClusterCache } from './cluster-cache.ts';
 import { DnsServer } from './dns-server.ts';
@@ -64,18 +53,11 @@ export interface RunningDns extends Component {
 
 /** Starts the DNS server. Resolves once it listens. Unless it shares its ports, that is before the informers have synced. */
 export async function start(options: DnsOptions, environment: Environment): Promise<RunningDns> {
-  const { clock, random, logger, signal } = environment;
+  const { clock, logger, signal } = environment;
   const { api, zone, addresses, forward, currentForward, service, reusePort = false } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const registry = new Registry();
-  collectProcessMetrics(registry);
-  const client = cleanup.use(
-    new RestClient({ ...api, clock, userAgent: 'cluster-dns', metrics: new RestClientMetrics(registry) }),
-  );
-  const informers = cleanup.use(
-    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
-  );
+  const { registry, client, informers } = connectComponent(cleanup, { ...api, userAgent: 'cluster-dns' }, environment);
   const view = new ClusterCache(informers, logger);
   const forwarder =
     forward.length === 0 && currentForward === undefined ? undefined : new Forwarder(currentForward ?? forward);
@@ -165,13 +147,7 @@ export async function start(options: DnsOptions, environment: Environment): Prom
     await setImmediate();
     await Promise.all(servers.map(async ({ server }) => await server[Symbol.asyncDispose]()));
   });
-  const started = cleanup.move();
-  return {
-    ports,
-    async [Symbol.asyncDispose]() {
-      await started.disposeAsync();
-    },
-  };
+  return Object.assign(cleanup.move(), { ports });
 }
 
 const dnsPorts = (port: number) => [

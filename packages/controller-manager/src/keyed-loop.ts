@@ -7,28 +7,41 @@ const PACED_OBJECTS_MIN = 100;
 const PACE_MS_PER_OBJECT = 0.2;
 const PACE_MS_MAX = 500;
 
-/** Base class for controllers that reconcile keys from a single work queue. */
+type QueueOptions = Pick<ControllerOptions, 'name' | 'workers' | 'backoff'>;
+
+/** Base class for controllers that reconcile keys from a work queue. */
 export abstract class KeyedLoop implements ControlLoop {
   protected readonly context: ControllerContext;
   /** Disposed after the last sync has ended. */
-  protected readonly disposables = new DisposableStack();
+  protected readonly disposables = new AsyncDisposableStack();
   readonly #controller: Controller;
+  readonly #loops: ControlLoop[] = [];
   /** The monotonic time before which `enqueuePaced` starts no sync, by key. */
   readonly #pausedUntilMs = new Map<string, number>();
 
-  constructor(context: ControllerContext, options: Pick<ControllerOptions, 'name' | 'workers' | 'backoff'>) {
+  constructor(context: ControllerContext, options: QueueOptions) {
     this.context = context;
-    this.#controller = new Controller({
-      ...options,
-      clock: context.clock,
-      logger: context.logger,
-      registry: context.registry,
-      reconcile: async (key, { signal }) => await this.reconcile(key, signal),
-    });
+    this.#controller = this.addQueue(options, async (key, signal) => await this.reconcile(key, signal));
   }
 
   protected get queue(): WorkQueue<string> {
     return this.#controller.queue;
+  }
+
+  /** Adds a loop that starts and stops with this one. */
+  protected addLoop<T extends ControlLoop>(loop: T): T {
+    this.#loops.push(loop);
+    return loop;
+  }
+
+  /** Adds a work queue that has its own workers. */
+  protected addQueue(
+    options: QueueOptions,
+    sync: (key: string, signal: AbortSignal) => Promise<ReconcileResult | void>,
+  ): Controller {
+    const { clock, logger, registry } = this.context;
+    const reconcile: ControllerOptions['reconcile'] = async (key, { signal }) => await sync(key, signal);
+    return this.addLoop(new Controller({ ...options, clock, logger, registry, reconcile }));
   }
 
   /** Records that the key's sync has read this many objects. */
@@ -50,12 +63,12 @@ export abstract class KeyedLoop implements ControlLoop {
   }
 
   start(signal: AbortSignal): void {
-    this.#controller.start(signal);
+    for (const loop of this.#loops) loop.start(signal);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#controller[Symbol.asyncDispose]();
-    this.disposables.dispose();
+    await Promise.all(this.#loops.map(async (loop) => await loop[Symbol.asyncDispose]()));
+    await this.disposables.disposeAsync();
   }
 
   /** Level-based: the triggering event is not passed. If the promise rejects, the key is requeued with backoff. */

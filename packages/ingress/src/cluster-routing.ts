@@ -13,7 +13,7 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import type { Informer, InformerFactory } from '@naru/client';
+import { getByKey, type Informer, type InformerFactory } from '@naru/client';
 import type { BackendCertificates } from './backend-certificates.ts';
 import type { Authentication, BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import { tlsSecrets } from './certificates.ts';
@@ -192,7 +192,7 @@ export class ClusterRouting implements Routing {
       ? gateways.secretFor(serverName)
       : undefined;
     const key = ofGateways ?? this.table.secretFor(serverName);
-    return key === undefined ? undefined : this.#secrets.get(...(key.split('/') as [string, string]));
+    return key === undefined ? undefined : getByKey(this.#secrets, key);
   }
 
   /**

@@ -12,13 +12,14 @@ import {
   newControllerRef,
   serviceKeyOf,
   services,
-  splitKey,
   wellKnownLabels,
   type EndpointSlice,
   type Service,
   type Stored,
 } from '@naru/api';
 import {
+  getByKey,
+  ignoreErrors,
   newInstanceSlice,
   unlessGone,
   updatedSlice,
@@ -89,8 +90,7 @@ export class GatewayAddresses {
     };
     const ofSlice = (slice: EndpointSlice, old = slice): void => {
       if (old.metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] !== MANAGED_BY) return;
-      const { namespace, name } = splitKey(serviceKeyOf(old));
-      report(this.#services.get(namespace, name), 'slice');
+      report(getByKey(this.#services, serviceKeyOf(old)), 'slice');
     };
     this.#services.addHandlers({ added: ofService, updated: ofService, deleted: ofService });
     this.#slices.addHandlers({ added: ofSlice, updated: ofSlice, deleted: ofSlice });
@@ -170,14 +170,9 @@ export class GatewayAddresses {
     const wanted = newEndpoints(service, this.#slices.byIndex('service', keyOf(service)));
     const known = this.#endpoints.get(options.namespace, service.metadata.name);
     if (known !== undefined && isControlledBy(known, service) && equalJson(known.subsets, wanted.subsets)) return;
-    if (known === undefined)
-      try {
-        await client.create(endpoints, wanted, options);
-        return;
-      } catch (error) {
-        if (!isAlreadyExists(error)) throw error;
-      }
-    await client.update(endpoints, wanted, options);
+    const created =
+      known === undefined && (await ignoreErrors(client.create(endpoints, wanted, options), isAlreadyExists));
+    if (!created) await client.update(endpoints, wanted, options);
   }
 
   async #writeSlice(

@@ -10,7 +10,7 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
-import { Controller, unlessGone, type Client, type InformerFactory } from '@naru/client';
+import { Controller, ignoreErrors, unlessGone, type Client, type InformerFactory } from '@naru/client';
 import type { Clock, Logger, Registry } from '@naru/component';
 import type { GatewayAddresses } from './gateway-addresses.ts';
 import type { GatewayRouting } from './gateway-routing.ts';
@@ -141,11 +141,8 @@ export class GatewayController implements AsyncDisposable {
     const { client, instances, gatewayClass: name } = this.#options;
     if (name === undefined || !instances.isLeader) return;
     const made = { apiVersion: `${GATEWAY_GROUP}/v1`, kind: 'GatewayClass', metadata: { name } };
-    await client
-      .create(gatewayClasses, { ...made, spec: { controllerName: gatewayController } }, { signal })
-      .catch((error: unknown) => {
-        if (!isAlreadyExists(error)) throw error;
-      });
+    const gatewayClass = { ...made, spec: { controllerName: gatewayController } };
+    await ignoreErrors(client.create(gatewayClasses, gatewayClass, { signal }), isAlreadyExists);
   }
 
   async #reconcileGateway(gateway: Stored<Gateway>, plan: GatewayPlan, signal: AbortSignal): Promise<void> {
@@ -186,8 +183,6 @@ export class GatewayController implements AsyncDisposable {
     signal: AbortSignal,
   ): Promise<void> {
     if (!this.#options.instances.isLeader || equalJson(object.status, status)) return;
-    const { namespace } = object.metadata;
-    const options = { ...(namespace === undefined ? {} : { namespace }), subresource: 'status', signal };
-    await unlessGone(this.#options.client.update(resource, { ...object, status }, options));
+    await unlessGone(this.#options.client.update(resource, { ...object, status }, { subresource: 'status', signal }));
   }
 }

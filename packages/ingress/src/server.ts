@@ -1,19 +1,17 @@
 import { configMaps, secrets, type Cidr } from '@naru/api';
 import {
+  connectComponent,
   newInstanceSlice,
-  RestClient,
   ServicePublisher,
   SharedInformerFactory,
   withoutManagedFields,
   type RestClientOptions,
 } from '@naru/client';
 import {
-  collectProcessMetrics,
   formatHostPort,
   HealthServer,
   isPortInUse,
   realTime,
-  RestClientMetrics,
   type Component,
   type DynamicTls,
   type Environment,
@@ -21,7 +19,6 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import { renewingCertificate } from '@naru/component/self-signed-certificate';
-import { Registry } from 'prom-client';
 import { BackendCertificates } from './backend-certificates.ts';
 import { BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import { SecretCertificates } from './certificates.ts';
@@ -113,13 +110,11 @@ export async function start(options: IngressOptions, environment: Environment): 
     ));
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const registry = new Registry();
-  collectProcessMetrics(registry);
-  const client = cleanup.use(
-    new RestClient({ ...api, clock, userAgent: FIELD_MANAGER, metrics: new RestClientMetrics(registry) }),
-  );
-  const informers = cleanup.use(
-    new SharedInformerFactory({ client, clock, random, logger, transform: withOwnStatusFields }),
+  const { registry, client, informers } = connectComponent(
+    cleanup,
+    { ...api, userAgent: FIELD_MANAGER },
+    environment,
+    withOwnStatusFields,
   );
   const certificates = new SecretCertificates(logger);
   // The Gateway API informers start separately, because users may install the CRDs at any time.
@@ -358,15 +353,11 @@ export async function start(options: IngressOptions, environment: Environment): 
     // The listeners must stay known until their last request.
     await native?.[Symbol.asyncDispose]();
   });
-  const started = cleanup.move();
-  return {
+  return Object.assign(cleanup.move(), {
     httpPort,
     httpsPort,
     configured: async () => (await native?.configured()) ?? 0,
-    async [Symbol.asyncDispose]() {
-      await started.disposeAsync();
-    },
-  };
+  });
 }
 
 const distinct = (hosts: readonly (string | undefined)[]): string[] => [

@@ -10,7 +10,7 @@ import {
   type KubeObject,
   type Stored,
 } from '@naru/api';
-import { Controller, withoutManagedFields, type Client, type InformerFactory } from '@naru/client';
+import { Controller, ignoreErrors, withoutManagedFields, type Client, type InformerFactory } from '@naru/client';
 import type { Clock, Logger, Registry } from '@naru/component';
 import type { ClusterRouting } from './cluster-routing.ts';
 import type { ProxyInstances } from './instances.ts';
@@ -142,9 +142,7 @@ export class StatusWriter implements AsyncDisposable {
       ingressClass !== undefined &&
       informers.informer(ingressClasses).get('', ingressClass) === undefined
     )
-      await client.create(ingressClasses, newIngressClass(ingressClass), { signal }).catch((error: unknown) => {
-        if (!isAlreadyExists(error)) throw error;
-      });
+      await ignoreErrors(client.create(ingressClasses, newIngressClass(ingressClass), { signal }), isAlreadyExists);
     const own = new Set(routing.own());
     const formerlyOwn = informers
       .informer(ingresses)

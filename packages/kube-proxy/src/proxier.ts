@@ -5,7 +5,6 @@ import {
   parseTime,
   serviceKeyOf,
   services,
-  splitKey,
   wellKnownAnnotations,
   wellKnownLabels,
   type EndpointSlice,
@@ -13,7 +12,7 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import type { Informer, InformerFactory } from '@naru/client';
+import { getByKey, type Informer, type InformerFactory } from '@naru/client';
 import type { Cancel, Clock } from '@naru/component';
 import type { ProxyMetrics } from './metrics.ts';
 import { interfaceAddresses, selectNodePortAddresses, type NodePortAddresses } from './node-addresses.ts';
@@ -201,7 +200,7 @@ export class Proxier {
   #planChanges(): ReadonlyMap<string, readonly ServicePortPlan[]> {
     const { warnings } = this.#options;
     const guarded = <T>(key: string, fallback: T, action: (service: Stored<Service>) => T): T => {
-      const service = this.#service(key);
+      const service = getByKey(this.#services, key);
       try {
         return service === undefined ? fallback : action(service);
       } catch (error) {
@@ -218,7 +217,9 @@ export class Proxier {
       for (const rival of this.#claims.set(key, claimant)) keys.add(rival);
     }
     this.#dirty.clear();
-    const [gone, present] = partition([...keys], (key) => this.#service(key) === undefined);
+    const { gone = [], present = [] } = Object.groupBy(keys, (key) =>
+      getByKey(this.#services, key) === undefined ? 'gone' : 'present',
+    );
     for (const key of gone) warnings.forget(key);
     return new Map([...gone, ...present].map((key) => [key, guarded(key, [], (service) => this.#plan(service))]));
   }
@@ -253,11 +254,6 @@ export class Proxier {
     return claim.kind === 'healthCheckNodePort' ? undefined : this.#claims.conflict(service, claim, { isNodeAddress });
   }
 
-  #service(key: string): Stored<Service> | undefined {
-    const { namespace, name } = splitKey(key);
-    return this.#services.get(namespace, name);
-  }
-
   #planNode(): PlanNode {
     const { nodeName } = this.#options;
     return { name: nodeName, zone: this.#nodes.get('', nodeName)?.metadata.labels?.[wellKnownLabels.zone] };
@@ -290,10 +286,4 @@ function internalIPs(node: Node | undefined): readonly string[] {
 /** A comparable summary of the Node fields that affect Service plans: the zone and the InternalIPs. */
 function nodeFingerprint(node: Node): string {
   return JSON.stringify([node.metadata.labels?.[wellKnownLabels.zone], internalIPs(node)]);
-}
-
-function partition<T>(items: readonly T[], test: (item: T) => boolean): [T[], T[]] {
-  const [yes, no]: [T[], T[]] = [[], []];
-  for (const item of items) (test(item) ? yes : no).push(item);
-  return [yes, no];
 }

@@ -1,22 +1,13 @@
-import { splitKey, type Cidr } from '@naru/api';
+import type { Cidr } from '@naru/api';
 import {
+  connectComponent,
   EventRecorder,
+  getByKey,
   newLeaderElectionClient,
-  RestClient,
-  SharedInformerFactory,
-  withoutManagedFields,
   type RestClientOptions,
 } from '@naru/client';
-import {
-  collectProcessMetrics,
-  formatHostPort,
-  HealthServer,
-  RestClientMetrics,
-  type Component,
-  type Environment,
-} from '@naru/component';
+import { formatHostPort, HealthServer, type Component, type Environment } from '@naru/component';
 import { announcementTag, lowestBindablePort, writeNetworkPolicyState } from '@naru/node';
-import { Registry } from 'prom-client';
 import { Announcer, type AnnounceOptions } from './announcer/announcer.ts';
 import { LanHost } from './announcer/lan-host.ts';
 import { Iptables } from './iptables/iptables.ts';
@@ -102,19 +93,13 @@ export interface ProxyOptions {
 
 /** Starts kube-proxy. Resolves before the informers have synced. */
 export async function start(options: ProxyOptions, environment: Environment): Promise<Component> {
-  const { clock, random, logger, signal } = environment;
+  const { clock, logger, signal } = environment;
   const { nodeName, nodeIP, syncPeriodMs = DEFAULT_SYNC_PERIOD_MS } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const registry = new Registry();
-  collectProcessMetrics(registry);
-  const client = cleanup.use(
-    new RestClient({ ...options.api, clock, userAgent: 'kube-proxy', metrics: new RestClientMetrics(registry) }),
-  );
+  const api = { ...options.api, clock, userAgent: 'kube-proxy' };
+  const { registry, client, informers } = connectComponent(cleanup, api, environment);
   const recorder = cleanup.use(new EventRecorder({ client, component: 'kube-proxy', host: nodeName, logger, clock }));
-  const informers = cleanup.use(
-    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
-  );
   const metrics = new ProxyMetrics(registry);
   const proxyHealth = new ProxyHealth({ clock, syncPeriodMs });
   const warnings = new ServiceWarnings({ services: proxiedServices(informers), recorder, logger });
@@ -130,8 +115,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
       isAnnounced: (address) => announcer?.isAnnounced(address) === true,
       onBind: () => announcer?.wake(),
       onBindFailure(owner, plan, error) {
-        const { namespace, name } = splitKey(owner);
-        const service = proxiedServices(informers).get(namespace, name);
+        const service = getByKey(proxiedServices(informers), owner);
         const lowestPort = lowestBindablePort();
         if (service === undefined || isHarmlessBindFailure(service, error, plan.port, lowestPort)) return;
         const what = `"${plan.kind} for ${plan.servicePort}"`;
@@ -172,7 +156,6 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
     }),
   );
   if (options.announce !== undefined) {
-    const api = { ...options.api, clock, userAgent: 'kube-proxy' };
     const firewall = kind === 'userspace' ? 'any' : kind === 'ipvs' ? 'iptables' : kind;
     announcer = new Announcer({
       ...options.announce,
@@ -251,12 +234,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
     await server.start().catch((error: unknown) => logger.error({ err: error }, 'failed to start the metrics server'));
   }
   signal.throwIfAborted();
-  const started = cleanup.move();
-  return {
-    async [Symbol.asyncDispose]() {
-      await started.disposeAsync();
-    },
-  };
+  return cleanup.move();
 }
 
 /** The userspace mode binds with SO_REUSEPORT, so it could take these ports from their owners. */

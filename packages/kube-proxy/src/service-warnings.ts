@@ -1,5 +1,5 @@
-import { splitKey, type Service } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
+import type { Service } from '@naru/api';
+import { getByKey, type EventRecorder, type Informer } from '@naru/client';
 import { messageOf, type Logger } from '@naru/component';
 
 /** Maximum number of problems in one message; the rest are counted. */
@@ -38,8 +38,7 @@ export class ServiceWarnings {
       return;
     }
     const { services, recorder, logger } = this.#options;
-    const { namespace, name } = splitKey(key);
-    const service = services.get(namespace, name);
+    const service = getByKey(services, key);
     const shown = problems.slice(0, PROBLEMS_MAX).map((each) => each.slice(0, PROBLEM_LENGTH_MAX));
     if (problems.length > PROBLEMS_MAX) shown.push(`and ${problems.length - PROBLEMS_MAX} more`);
     const message = `${summaries[reason]}: ${shown.join('; ')}`;

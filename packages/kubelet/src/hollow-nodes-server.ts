@@ -57,6 +57,5 @@ export async function startHollowNodes(
   shared.nodes.addHandlers({ added, updated });
   if (health !== undefined) await stack.use(new HealthServer({ ...health, registry, logger })).start();
   logger.info({ nodes: group.length }, 'hollow nodes started');
-  const running = stack.move();
-  return { [Symbol.asyncDispose]: async () => await running.disposeAsync() };
+  return stack.move();
 }

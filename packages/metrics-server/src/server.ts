@@ -1,21 +1,18 @@
 import type { SecureContextOptions } from 'node:tls';
 import { configMaps } from '@naru/api';
-import { RestClient, SharedInformerFactory, withoutManagedFields, type RestClientOptions } from '@naru/client';
+import { connectComponent, type RestClientOptions } from '@naru/client';
 import {
-  collectProcessMetrics,
   DynamicTls,
   HealthServer,
   https,
   listen,
   realTime,
   renewServer,
-  RestClientMetrics,
   type Component,
   type Environment,
   type HostPort,
 } from '@naru/component';
 import { renewingCertificate } from '@naru/component/self-signed-certificate';
-import { Registry } from 'prom-client';
 import { MetricsApi } from './metrics-api.ts';
 import { Registration, serviceName } from './registration.ts';
 import { Scraper } from './scraper.ts';
@@ -46,17 +43,14 @@ export interface RunningMetricsServer extends Component {
 
 /** Starts the metrics server. Resolves once it listens, before the first scrape. */
 export async function start(options: MetricsServerOptions, environment: Environment): Promise<RunningMetricsServer> {
-  const { clock, random, logger, signal } = environment;
+  const { clock, logger, signal } = environment;
   const { api, address, advertiseAddress, resolutionMs } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const registry = new Registry();
-  collectProcessMetrics(registry);
-  const client = cleanup.use(
-    new RestClient({ ...api, clock, userAgent: 'metrics-server', metrics: new RestClientMetrics(registry) }),
-  );
-  const informers = cleanup.use(
-    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
+  const { registry, client, informers } = connectComponent(
+    cleanup,
+    { ...api, userAgent: 'metrics-server' },
+    environment,
   );
   const tls = api.tls instanceof DynamicTls ? api.tls : new DynamicTls(api.tls ?? {});
   const insecure = options.insecureKubelets;
@@ -113,11 +107,5 @@ export async function start(options: MetricsServerOptions, environment: Environm
     await cleanup.use(new HealthServer({ ...options.healthz, logger, registry, readyChecks })).start();
   }
   signal.throwIfAborted();
-  const started = cleanup.move();
-  return {
-    port,
-    async [Symbol.asyncDispose]() {
-      await started.disposeAsync();
-    },
-  };
+  return Object.assign(cleanup.move(), { port });
 }

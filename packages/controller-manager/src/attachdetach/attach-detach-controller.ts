@@ -8,7 +8,6 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   pods,
-  splitKey,
   volumeAttachments,
   wellKnownAnnotations,
   type CSIDriver,
@@ -19,7 +18,7 @@ import {
   type Stored,
   type VolumeAttachment,
 } from '@naru/api';
-import { unlessGone } from '@naru/client';
+import { getByKey, ignoreErrors, unlessGone } from '@naru/client';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -82,8 +81,7 @@ export class AttachDetachController extends KeyedLoop {
     const enqueuePod = (pod: Stored<Pod>): void => {
       if ((pod.spec?.nodeName ?? '') === '') return;
       for (const key of claimKeysOf(pod)) {
-        const { namespace, name } = splitKey(key);
-        const claim = this.#claims.get(namespace, name);
+        const claim = getByKey(this.#claims, key);
         if (claim !== undefined) enqueueClaim(claim);
       }
     };
@@ -204,11 +202,7 @@ export class AttachDetachController extends KeyedLoop {
       metadata: { name },
       spec: { attacher: source.driver, nodeName, source: { persistentVolumeName: volume } },
     };
-    try {
-      await this.context.client.create(volumeAttachments, attachment, { signal });
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-    }
+    await ignoreErrors(this.context.client.create(volumeAttachments, attachment, { signal }), isAlreadyExists);
   }
 
   /** The non-terminated pods that use the volume on nodes with controller-managed attachment, oldest first. */

@@ -1,7 +1,8 @@
-import { isConflict, isNotFound, keyOf, secrets, secretTypes, splitKey, type Secret } from '@naru/api';
-import type { ReconcileResult } from '@naru/client';
+import { keyOf, secrets, secretTypes, type Secret } from '@naru/api';
+import { getByKey, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { deleteIfUnchanged } from '../writes.ts';
 import { tokenOf } from './plan.ts';
 
 /** Deletes bootstrap tokens that have expired. */
@@ -18,21 +19,12 @@ export class TokenCleanerController extends KeyedLoop {
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { client, clock } = this.context;
-    const { namespace, name } = splitKey(key);
-    const secret = this.#secrets.get(namespace, name);
+    const secret = getByKey(this.#secrets, key);
     const token = secret === undefined ? undefined : tokenOf(secret);
     if (secret === undefined || token === undefined || Number.isNaN(token.expirationMs)) return {};
     const leftMs = token.expirationMs - clock.now();
     if (leftMs > 0) return { requeueAfterMs: leftMs };
-    const preconditions = {
-      uid: secret.metadata.uid,
-      resourceVersion: secret.metadata.resourceVersion ?? '',
-    };
-    try {
-      await client.delete(secrets, name, { namespace, signal, body: { preconditions } });
-    } catch (error) {
-      if (!isNotFound(error) && !isConflict(error)) throw error;
-    }
+    await deleteIfUnchanged(client, secrets, secret, signal);
     return {};
   }
 }

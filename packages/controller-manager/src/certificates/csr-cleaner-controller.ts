@@ -1,14 +1,9 @@
-import {
-  certificateSigningRequests,
-  isConflict,
-  isNotFound,
-  type CertificateSigningRequest,
-  type Stored,
-} from '@naru/api';
+import { certificateSigningRequests, type CertificateSigningRequest, type Stored } from '@naru/api';
 import type { ReconcileResult } from '@naru/client';
 import { X509Certificate } from 'node:crypto';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { deleteIfUnchanged } from '../writes.ts';
 import { deletionMs } from './plan.ts';
 
 /** Deletes old CSRs that are denied, failed, issued or still pending. */
@@ -28,15 +23,7 @@ export class CsrCleanerController extends KeyedLoop {
     const leftMs = deletionMs(request, certificateExpiryMs(request)) - clock.now();
     if (!Number.isFinite(leftMs)) return {};
     if (leftMs > 0) return { requeueAfterMs: leftMs };
-    const preconditions = {
-      uid: request.metadata.uid,
-      resourceVersion: request.metadata.resourceVersion ?? '',
-    };
-    try {
-      await client.delete(certificateSigningRequests, name, { signal, body: { preconditions } });
-    } catch (error) {
-      if (!isNotFound(error) && !isConflict(error)) throw error;
-    }
+    await deleteIfUnchanged(client, certificateSigningRequests, request, signal);
     return {};
   }
 }

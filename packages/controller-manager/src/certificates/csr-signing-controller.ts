@@ -1,5 +1,4 @@
 import { certificateSigningRequests, formatTime, type CertificateSigningRequest, type Stored } from '@naru/api';
-import { unlessGone } from '@naru/client';
 import {
   CertificateSigner,
   parseCertificateRequest,
@@ -9,6 +8,7 @@ import {
 } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { updateStatus } from '../writes.ts';
 import { awaitsSignature, durationMs, signerRefusal, validity, withCondition } from './plan.ts';
 import type { SigningOptions } from './signing-flags.ts';
 
@@ -55,7 +55,7 @@ export class CsrSigningController extends KeyedLoop {
       const condition = { type: 'Failed', reason: 'SignerValidationFailure', message: refusal } as const;
       changed = withCondition(request, condition, formatTime(clock.now()));
     }
-    await unlessGone(client.update(certificateSigningRequests, changed, { subresource: 'status', signal }));
+    await updateStatus(client, certificateSigningRequests, changed, signal);
   }
 
   async #signerOf(signerName: string): Promise<CertificateSigner> {

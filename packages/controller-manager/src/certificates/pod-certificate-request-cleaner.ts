@@ -1,7 +1,8 @@
-import { keyOf, parseTime, podCertificateRequests, splitKey } from '@naru/api';
-import { unlessGone, type ReconcileResult } from '@naru/client';
+import { keyOf, parseTime, podCertificateRequests } from '@naru/api';
+import { getByKey, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { deleteByUid } from '../writes.ts';
 
 const LIFETIME_MS = 15 * 60_000;
 
@@ -16,13 +17,10 @@ export class PodCertificateRequestCleaner extends KeyedLoop {
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void> {
     const { client, clock } = this.context;
-    const { namespace, name } = splitKey(key);
-    const { uid, creationTimestamp } = this.#requests.get(namespace, name)?.metadata ?? {};
-    if (uid === undefined) return;
-    const leftMs = parseTime(creationTimestamp) + LIFETIME_MS - clock.now();
+    const request = getByKey(this.#requests, key);
+    if (request === undefined) return;
+    const leftMs = parseTime(request.metadata.creationTimestamp) + LIFETIME_MS - clock.now();
     if (leftMs > 0) return { requeueAfterMs: leftMs };
-    await unlessGone(
-      client.delete(podCertificateRequests, name, { namespace, signal, body: { preconditions: { uid } } }),
-    );
+    await deleteByUid(client, podCertificateRequests, request, signal);
   }
 }

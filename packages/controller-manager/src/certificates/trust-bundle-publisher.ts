@@ -1,9 +1,10 @@
 import { createHash } from 'node:crypto';
 import { clusterTrustBundles, isAlreadyExists, isNotFound } from '@naru/api';
-import { unlessGone } from '@naru/client';
+import { ignoreErrors } from '@naru/client';
 import { encodePem, pemBlocks, type DynamicTls } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { deleteByUid } from '../writes.ts';
 
 const SIGNER = 'kubernetes.io/kube-apiserver-serving';
 
@@ -33,15 +34,11 @@ export class TrustBundlePublisher extends KeyedLoop {
     const present = this.#bundles.get('', name);
     if (present === undefined) {
       const bundle = { apiVersion: 'certificates.k8s.io/v1', kind: 'ClusterTrustBundle', metadata: { name }, spec };
-      await client.create(clusterTrustBundles, bundle, { signal }).catch((error: unknown) => {
-        // An API server before 1.37 lacks the resource.
-        if (!isAlreadyExists(error) && !isNotFound(error)) throw error;
-      });
+      // An API server before 1.37 lacks the resource.
+      await ignoreErrors(client.create(clusterTrustBundles, bundle, { signal }), isAlreadyExists, isNotFound);
     } else if (present.spec.trustBundle !== trustBundle)
       await client.update(clusterTrustBundles, { ...present, spec }, { signal });
-    for (const { metadata } of this.#bundles.list().filter((each) => each.metadata.name !== name)) {
-      const body = { preconditions: { uid: metadata.uid } };
-      await unlessGone(client.delete(clusterTrustBundles, metadata.name, { signal, body }));
-    }
+    for (const other of this.#bundles.list().filter((each) => each.metadata.name !== name))
+      await deleteByUid(client, clusterTrustBundles, other, signal);
   }
 }

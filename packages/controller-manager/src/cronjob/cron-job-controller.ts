@@ -22,6 +22,7 @@ import { isFinished } from '../job/plan.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { controlledBy, controllerIndex } from '../ownership/claim.ts';
+import { updateStatus } from '../writes.ts';
 import { planCronJob, type CronJobStatus } from './plan.ts';
 
 /** Starts the Jobs of CronJobs when they are due. */
@@ -98,7 +99,7 @@ export class CronJobController extends KeyedLoop {
       }
     }
     if (!semanticDeepEqual(status, cronJob.status ?? {}))
-      await unlessGone(client.update(cronJobs, { ...cronJob, status }, { namespace, subresource: 'status', signal }));
+      await updateStatus(client, cronJobs, { ...cronJob, status }, signal);
     // Until the status is written, a finished Job is the only record of its run.
     for (const job of plan.remove) if (isFinished(job)) await this.#delete(cronJob, job, signal);
     // Thrown only here, since the finished Jobs may be what exhausts a quota.

@@ -6,13 +6,12 @@ import {
   nodes,
   pods,
   semanticDeepEqual,
-  splitKey,
   type DaemonSet,
   type Node,
   type Pod,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type ReconcileResult } from '@naru/client';
+import { getByKey, unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { HASH_LABEL, type HistoryPlan } from '../history/plan.ts';
@@ -22,6 +21,7 @@ import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { podFromTemplate } from '../pod/plan/pod-from-template.ts';
 import { nextAvailableMs } from '../pod/plan/pod-state.ts';
+import { updateStatus } from '../writes.ts';
 import { FailedPodsBackoff } from './failed-pods-backoff.ts';
 import { hashOf, planCleanup } from './plan/history.ts';
 import type { ObservedDaemonSet } from './plan/observed.ts';
@@ -38,15 +38,13 @@ export class DaemonSetController extends KeyedLoop {
   readonly #nodes = this.context.informers.informer(nodes);
   readonly #owned: OwnedPods<DaemonSet>;
   readonly #history: RevisionHistory<DaemonSet>;
-  readonly #expectations: Expectations;
-  readonly #podControl: PodControl;
-  readonly #backoff = new FailedPodsBackoff();
   readonly #recorder = this.context.recorder('daemonset-controller');
+  readonly #expectations = this.disposables.use(new Expectations(this.context.clock, (key) => this.queue.add(key)));
+  readonly #podControl = new PodControl(this.context.client, this.#recorder, this.#expectations);
+  readonly #backoff = new FailedPodsBackoff();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'daemonset', workers: context.options.concurrentSyncs.daemonSet });
-    this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
-    this.#podControl = new PodControl(context.client, this.#recorder, this.#expectations);
     this.#history = new RevisionHistory(context, {
       owners: this.#daemonSets,
       hashLabel: HASH_LABEL,
@@ -71,7 +69,6 @@ export class DaemonSetController extends KeyedLoop {
     });
     this.#owned = new OwnedPods(context, {
       owners: this.#daemonSets,
-      ownerResource: daemonSets,
       selectorOf: ({ spec }) => labelSelectorFrom(spec?.selector),
       expectations: this.#expectations,
       enqueue: (key) => this.enqueuePaced(key),
@@ -80,8 +77,7 @@ export class DaemonSetController extends KeyedLoop {
 
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { client, clock } = this.context;
-    const { namespace, name } = splitKey(key);
-    const daemonSet = this.#daemonSets.get(namespace, name);
+    const daemonSet = getByKey(this.#daemonSets, key);
     if (daemonSet === undefined || isBeingDeleted(daemonSet)) return {};
     // An empty selector would adopt every pod in the namespace.
     if (labelSelectorFrom(daemonSet.spec?.selector).empty) {
@@ -111,10 +107,8 @@ export class DaemonSetController extends KeyedLoop {
       observed,
       satisfied ? daemonSet.metadata.generation : daemonSet.status?.observedGeneration,
     );
-    if (!semanticDeepEqual(status, daemonSet.status ?? {})) {
-      const options = { namespace, subresource: 'status', signal };
-      await unlessGone(client.update(daemonSets, { ...daemonSet, status }, options));
-    }
+    if (!semanticDeepEqual(status, daemonSet.status ?? {}))
+      await updateStatus(client, daemonSets, { ...daemonSet, status }, signal);
     // Thrown only here, so that the status is updated even if pod writes failed.
     if (failure !== undefined) throw failure;
     if (satisfied) await this.#history.delete(planCleanup(observed, revisions), signal);

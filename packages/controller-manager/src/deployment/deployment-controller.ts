@@ -8,21 +8,21 @@ import {
   namespaceOf,
   pods,
   replicaSets,
-  splitKey,
   type Deployment,
   type Named,
   type Pod,
   type ReplicaSet,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type ReconcileResult } from '@naru/client';
+import { getByKey, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
-import { claim, claimCandidates, controlledBy, controllerIndex } from '../ownership/claim.ts';
+import { cachedControllerOf, claim, claimCandidates, controlledBy, controllerIndex } from '../ownership/claim.ts';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
-import { hasProgressDeadline, newCondition, reasons, withCondition, type DeploymentStatus } from './plan/conditions.ts';
+import { deleteByUid, updateStatus } from '../writes.ts';
+import { hasProgressDeadline, newCondition, reasons, withCondition } from './plan/conditions.ts';
 import { planDeployment, type DeploymentPlan } from './plan.ts';
 import { equalIgnoreHash, REVISION } from './plan/revision.ts';
 
@@ -63,15 +63,8 @@ export class DeploymentController extends KeyedLoop {
         this.queue.add(keyOf(deployment));
   }
 
-  #ownerOf(replicaSet: Named<ReplicaSet>): Stored<Deployment> | undefined {
-    const reference = controllerOf(replicaSet);
-    if (reference === undefined || reference.kind !== deployments.kind) return undefined;
-    const owner = this.#deployments.get(namespaceOf(replicaSet), reference.name);
-    return owner?.metadata.uid === reference.uid ? owner : undefined;
-  }
-
   #enqueueOwner(replicaSet: Named<ReplicaSet>): void {
-    const owner = this.#ownerOf(replicaSet);
+    const owner = cachedControllerOf(replicaSet, this.#deployments);
     if (owner !== undefined) this.queue.add(keyOf(owner));
   }
 
@@ -80,14 +73,13 @@ export class DeploymentController extends KeyedLoop {
     const reference = controllerOf(pod);
     if (reference?.kind !== replicaSets.kind) return;
     const replicaSet = this.#replicaSets.get(namespaceOf(pod), reference.name);
-    const owner = replicaSet === undefined ? undefined : this.#ownerOf(replicaSet);
+    const owner = replicaSet === undefined ? undefined : cachedControllerOf(replicaSet, this.#deployments);
     if (owner?.spec?.strategy?.type === 'Recreate') this.queue.add(keyOf(owner));
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { client, clock } = this.context;
-    const { namespace, name } = splitKey(key);
-    const deployment = this.#deployments.get(namespace, name);
+    const deployment = getByKey(this.#deployments, key);
     if (deployment === undefined) return {};
     const selector = labelSelectorFrom(deployment.spec?.selector);
     if (selector.empty) {
@@ -125,28 +117,14 @@ export class DeploymentController extends KeyedLoop {
     if (plan.create !== undefined && !(await this.#create(deployment, plan.create, signal))) return;
     for (const replicaSet of plan.update) await client.update(replicaSets, replicaSet, { namespace, signal });
     for (const event of plan.events) this.#recorder.event(deployment, { type: 'Normal', ...event });
-    for (const { metadata } of plan.remove) {
-      await unlessGone(
-        client.delete(replicaSets, metadata.name, {
-          namespace,
-          signal,
-          body: { preconditions: { uid: metadata.uid } },
-        }),
-      );
-    }
+    for (const replicaSet of plan.remove) await deleteByUid(client, replicaSets, replicaSet, signal);
     const { revision, status } = plan;
     if (revision === undefined && status === undefined) return;
     const { metadata } = deployment;
     const annotations = { ...metadata.annotations, ...(revision === undefined ? {} : { [REVISION]: revision }) };
     // Write the annotation through the status subresource. This saves a request and does not bump the generation.
     const current = { ...deployment, metadata: { ...metadata, annotations } };
-    await this.#updateStatus(current, status ?? deployment.status ?? {}, signal);
-  }
-
-  async #updateStatus(deployment: Stored<Deployment>, status: DeploymentStatus, signal: AbortSignal): Promise<void> {
-    const { namespace } = deployment.metadata;
-    const options = { namespace, subresource: 'status', signal };
-    await unlessGone(this.context.client.update(deployments, { ...deployment, status }, options));
+    await updateStatus(client, deployments, { ...current, status: status ?? deployment.status ?? {} }, signal);
   }
 
   /** Creates the ReplicaSet. Returns false if the namespace is terminating, which ends the sync. */
@@ -166,7 +144,7 @@ export class DeploymentController extends KeyedLoop {
           throw error;
         // Hash collision. Incrementing collisionCount gives the next sync a different name.
         const collisionCount = (status.collisionCount ?? 0) + 1;
-        await this.#updateStatus(deployment, { ...status, collisionCount }, signal);
+        await updateStatus(client, deployments, { ...deployment, status: { ...status, collisionCount } }, signal);
         throw error;
       }
       const message = `Failed to create new replica set "${replicaSet.metadata.name}": ${messageOf(error)}`;
@@ -176,7 +154,7 @@ export class DeploymentController extends KeyedLoop {
         const condition = newCondition('Progressing', 'False', reasons.failedCreate, message, now);
         const conditions = withCondition(status.conditions ?? [], condition);
         if (conditions.some((each) => each === condition))
-          await this.#updateStatus(deployment, { ...status, conditions }, signal);
+          await updateStatus(client, deployments, { ...deployment, status: { ...status, conditions } }, signal);
       }
       throw error;
     }

@@ -24,6 +24,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { ScaleClient } from '../scale-client.ts';
+import { updateStatus } from '../writes.ts';
 import { dependsOnScale, planDisruption } from './plan.ts';
 import { StaleConditionCleaner } from './stale-condition-cleaner.ts';
 
@@ -42,14 +43,12 @@ export class DisruptionController extends KeyedLoop {
   readonly #replicaSets = this.context.informers.informer(replicaSets);
   readonly #statefulSets = this.context.informers.informer(statefulSets);
   readonly #replicationControllers = this.context.informers.informer(replicationControllers);
-  readonly #scales: ScaleClient;
+  readonly #scales = new ScaleClient(this.context.client);
   readonly #recorder = this.context.recorder('controllermanager');
-  readonly #cleaner: StaleConditionCleaner;
 
   constructor(context: ControllerContext) {
     super(context, { name: 'disruption', workers: context.options.concurrentSyncs.disruption });
-    this.#cleaner = new StaleConditionCleaner(context);
-    this.#scales = new ScaleClient(context.client);
+    this.addLoop(new StaleConditionCleaner(context));
     const enqueue = (budget: PodDisruptionBudget): void => this.queue.add(keyOf(budget));
     this.#budgets.addHandlers({ added: enqueue, updated: enqueue });
     const selectors = new SelectorCache(this.#budgets, ({ spec }) => labelSelectorFrom(spec?.selector));
@@ -82,15 +81,6 @@ export class DisruptionController extends KeyedLoop {
     this.#replicationControllers.addHandlers({ updated: scaleChanged });
   }
 
-  override start(signal: AbortSignal): void {
-    super.start(signal);
-    this.#cleaner.start(signal);
-  }
-
-  override async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([super[Symbol.asyncDispose](), this.#cleaner[Symbol.asyncDispose]()]);
-  }
-
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { client, clock } = this.context;
     const { namespace, name } = splitKey(key);
@@ -115,10 +105,8 @@ export class DisruptionController extends KeyedLoop {
       this.#recorder.event(budget, { type: 'Warning', reason: 'CalculateExpectedPodCountFailed', message });
     }
     const plan = planDisruption({ budget, pods: selected, ...scale, nowMs, now: formatTime(nowMs) });
-    if (!semanticDeepEqual(plan.status, budget.status ?? {})) {
-      const options = { namespace, subresource: 'status', signal };
-      await unlessGone(client.update(podDisruptionBudgets, { ...budget, status: plan.status }, options));
-    }
+    if (!semanticDeepEqual(plan.status, budget.status ?? {}))
+      await updateStatus(client, podDisruptionBudgets, { ...budget, status: plan.status }, signal);
     for (const pod of plan.notDeleted) {
       const message = `Pod was expected by PDB ${key} to be deleted but it wasn't`;
       this.#recorder.event(pod, { type: 'Warning', reason: 'NotDeleted', message });

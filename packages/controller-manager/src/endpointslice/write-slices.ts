@@ -1,5 +1,6 @@
 import { endpointSlices, isForbidden, splitKey, type EndpointSlice, type Stored } from '@naru/api';
-import { unlessGone, type Client } from '@naru/client';
+import type { Client } from '@naru/client';
+import { deleteByUid } from '../writes.ts';
 import { withoutNewEndpoints, type EndpointSlicePlan } from './plan.ts';
 import type { SliceTracker } from './slice-tracker.ts';
 
@@ -41,10 +42,9 @@ export async function writeSlices(
       const smaller = present && withoutNewEndpoints(slice, present);
       if (smaller !== undefined) await update(smaller);
     }
-  for (const { metadata } of plan.remove) {
-    const { name, uid } = metadata;
-    await unlessGone(client.delete(endpointSlices, name, { namespace, signal, body: { preconditions: { uid } } }));
-    tracker.deleted(key, uid);
+  for (const slice of plan.remove) {
+    await deleteByUid(client, endpointSlices, slice, signal);
+    tracker.deleted(key, slice.metadata.uid);
   }
   if (refusal !== undefined) throw refusal;
 }

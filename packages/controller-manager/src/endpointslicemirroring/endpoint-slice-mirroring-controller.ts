@@ -4,11 +4,11 @@ import {
   keyOf,
   serviceKeyOf,
   services,
-  splitKey,
   type Endpoints,
   type Service,
   type Stored,
 } from '@naru/api';
+import { getByKey, ignoreErrors } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isManagedBy, SliceTracker } from '../endpointslice/slice-tracker.ts';
@@ -42,13 +42,12 @@ export class EndpointSliceMirroringController extends KeyedLoop {
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
     const { client, options } = this.context;
-    const { namespace, name } = splitKey(key);
     const slices = this.#slices
       .byIndex(BY_SERVICE, key)
       .filter(({ metadata }) => metadata.deletionTimestamp === undefined);
     if (this.#tracker.isStale(key, slices)) return;
-    const service = this.#services.get(namespace, name);
-    const present = this.#endpoints.get(namespace, name);
+    const service = getByKey(this.#services, key);
+    const present = getByKey(this.#endpoints, key);
     if (
       service === undefined ||
       service.spec?.selector !== undefined ||
@@ -79,11 +78,7 @@ export class EndpointSliceMirroringController extends KeyedLoop {
         'TooManyAddressesToMirror',
         `A max of ${max} addresses can be mirrored to EndpointSlices per Endpoints subset. ${plan.tooMany} addresses were skipped`,
       );
-    try {
-      await writeSlices(client, this.#tracker, { key, slices, plan, signal });
-    } catch (error) {
-      if (!isNamespaceTerminating(error)) throw error;
-    }
+    await ignoreErrors(writeSlices(client, this.#tracker, { key, slices, plan, signal }), isNamespaceTerminating);
   }
 
   #warn(object: Endpoints, reason: string, message: string): void {

@@ -6,10 +6,10 @@ import {
   ephemeralClaimOwnerError,
   persistentVolumeClaims,
   pods,
-  splitKey,
   type PersistentVolumeClaim,
   type Pod,
 } from '@naru/api';
+import { getByKey } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -35,8 +35,7 @@ export class EphemeralVolumeController extends KeyedLoop {
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
-    const { namespace, name } = splitKey(key);
-    const pod = this.#pods.get(namespace, name);
+    const pod = getByKey(this.#pods, key);
     if (pod === undefined || pod.metadata.deletionTimestamp !== undefined) return;
     for (const { volume, claimName, isEphemeral } of claimReferencesOf(pod))
       if (isEphemeral)

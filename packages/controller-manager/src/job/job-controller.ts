@@ -16,13 +16,14 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import { listAll, unlessGone, type ReconcileResult } from '@naru/client';
+import { getByKey, listAll, unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
+import { updateStatus } from '../writes.ts';
 import { noBackoff, type Backoff } from './plan/backoff.ts';
 import { countPods, uidOf, type JobCount, type ObservedJob } from './plan/counting.ts';
 import { externalManagerOf, isFinished, isSuspended, TRACKING_FINALIZER, type JobStatus } from './plan.ts';
@@ -53,30 +54,26 @@ export class JobController extends KeyedLoop {
   readonly #jobs = this.context.informers.informer(jobs);
   readonly #owned: OwnedPods<Job>;
   readonly #orphans: OrphanPods;
-  readonly #expectations: Expectations;
-  readonly #podControl: PodControl;
+  readonly #recorder = this.context.recorder('job-controller');
+  readonly #expectations = this.disposables.use(new Expectations(this.context.clock, (key) => this.queue.add(key)));
+  readonly #podControl = new PodControl(this.context.client, this.#recorder, this.#expectations);
   /** UIDs of pods whose tracking finalizer was removed but may still appear in the cache. */
   readonly #untracked = new Set<string>();
   readonly #backoffs = new Map<string, { readonly jobUid: string; readonly backoff: Backoff }>();
   /** Keys of Jobs whose last pod creation failed. The pod may exist anyway, if only the response was lost. */
   readonly #inDoubt = new Set<string>();
-  readonly #recorder = this.context.recorder('job-controller');
-  readonly #metrics: JobMetrics;
+  readonly #metrics = new JobMetrics(this.context.registry);
 
   constructor(context: ControllerContext) {
     super(context, { name: 'job', workers: context.options.concurrentSyncs.job, backoff: retryBackoff });
-    this.#metrics = new JobMetrics(context.registry);
-    this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
-    this.#podControl = new PodControl(context.client, this.#recorder, this.#expectations);
     this.#owned = new OwnedPods(context, {
       owners: this.#jobs,
-      ownerResource: jobs,
       selectorOf: ({ spec }) => labelSelectorFrom(spec?.selector),
       expectations: this.#expectations,
       enqueue: (key) => this.queue.addAfter(key, BATCH_MS, 'retry'),
       finalizers: [TRACKING_FINALIZER],
     });
-    this.#orphans = new OrphanPods(context, this.#jobs, this.#owned.informer);
+    this.#orphans = this.addLoop(new OrphanPods(context, this.#jobs, this.#owned.informer));
     this.#jobs.addHandlers({
       added: (job) => {
         const manager = externalManagerOf(job);
@@ -106,23 +103,12 @@ export class JobController extends KeyedLoop {
     });
   }
 
-  override start(signal: AbortSignal): void {
-    super.start(signal);
-    this.#orphans.start(signal);
-  }
-
-  override async [Symbol.asyncDispose](): Promise<void> {
-    await super[Symbol.asyncDispose]();
-    await this.#orphans[Symbol.asyncDispose]();
-  }
-
   #releasePods(job: Stored<Job>): void {
     for (const pod of this.#owned.of(job)) this.#orphans.check(pod);
   }
 
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
-    const { namespace, name } = splitKey(key);
-    const job = this.#jobs.get(namespace, name);
+    const job = getByKey(this.#jobs, key);
     if (job === undefined) this.#expectations.forget(key);
     if (job === undefined || isFinished(job)) {
       this.#backoffs.delete(key);
@@ -280,8 +266,7 @@ export class JobController extends KeyedLoop {
   async #updateStatus(job: Stored<Job>, status: JobStatus, signal: AbortSignal): Promise<Stored<Job> | undefined> {
     const old = job.status ?? {};
     if (semanticDeepEqual(status, old)) return job;
-    const options = { namespace: job.metadata.namespace, subresource: 'status', signal };
-    const updated = await unlessGone(this.context.client.update(jobs, { ...job, status }, options));
+    const updated = await updateStatus(this.context.client, jobs, { ...job, status }, signal);
     if (updated === undefined) return undefined;
     this.#metrics.counted(job, old, status);
     const suspension = findCondition(status.conditions, 'Suspended');

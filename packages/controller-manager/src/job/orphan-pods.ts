@@ -4,16 +4,16 @@ import {
   hasFinalizer,
   isBeingDeleted,
   isInvalid,
+  isNotFound,
   jobs,
   keyOf,
   namespaceOf,
   pods,
-  splitKey,
   type Job,
   type Pod,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type Informer, type Lister } from '@naru/client';
+import { getByKey, ignoreErrors, type Informer, type Lister } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { externalManagerOf, isFinished, TRACKING_FINALIZER } from './plan.ts';
@@ -46,8 +46,7 @@ export class OrphanPods extends KeyedLoop {
   }
 
   protected override async reconcile(key: string, signal: AbortSignal): Promise<void> {
-    const { namespace, name } = splitKey(key);
-    const pod = this.#pods.get(namespace, name);
+    const pod = getByKey(this.#pods, key);
     if (pod !== undefined && this.#isOrphan(pod)) await removeTrackingFinalizer(this.context, pod, signal);
   }
 
@@ -68,10 +67,6 @@ export async function removeTrackingFinalizer(
   signal: AbortSignal,
 ): Promise<void> {
   const patch = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [TRACKING_FINALIZER] } };
-  try {
-    await unlessGone(client.patch(pods, name, 'strategic', patch, { namespace, signal }));
-  } catch (error) {
-    // Invalid means a UID mismatch: the pod was replaced by another of the same name.
-    if (!isInvalid(error)) throw error;
-  }
+  // Invalid means a UID mismatch: the pod was replaced by another of the same name.
+  await ignoreErrors(client.patch(pods, name, 'strategic', patch, { namespace, signal }), isNotFound, isInvalid);
 }

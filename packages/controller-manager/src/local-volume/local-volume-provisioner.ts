@@ -9,7 +9,6 @@ import {
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
-  splitKey,
   storageClasses,
   storageClassNameOf,
   volumeAnnotations,
@@ -19,11 +18,12 @@ import {
   type StorageClass,
   type Stored,
 } from '@naru/api';
-import { unlessGone } from '@naru/client';
+import { getByKey, ignoreErrors, unlessGone } from '@naru/client';
 import { messageOf, timeoutSignal } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { withoutFinalizer } from '../storage-protection/plan.ts';
+import { updateStatus } from '../writes.ts';
 import { newLocalVolume, planDeletion, planExpansion, planProvision, PROVISIONER_FINALIZER } from './plan.ts';
 
 const WORKERS = 4;
@@ -82,20 +82,11 @@ export class LocalVolumeProvisioner extends KeyedLoop {
       volumeBindingMode: 'WaitForFirstConsumer',
       allowVolumeExpansion: true,
     };
-    await this.#ignoreAlreadyExists(this.context.client.create(storageClasses, storageClass, { signal }));
-  }
-
-  async #ignoreAlreadyExists(creation: Promise<unknown>): Promise<void> {
-    try {
-      await creation;
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-    }
+    await ignoreErrors(this.context.client.create(storageClasses, storageClass, { signal }), isAlreadyExists);
   }
 
   async #syncClaim(key: string, signal: AbortSignal): Promise<void> {
-    const { namespace, name } = splitKey(key);
-    const claim = this.#claims.get(namespace, name);
+    const claim = getByKey(this.#claims, key);
     if (claim === undefined) return;
     const storageClass = this.#classes.get('', storageClassNameOf(claim) ?? '');
     const plan = planProvision(claim, storageClass);
@@ -122,7 +113,7 @@ export class LocalVolumeProvisioner extends KeyedLoop {
       if (node === undefined) throw new Error(`node "${nodeName}" not found`);
       const { path } = (await this.#callKubelet('PUT', nodeName, volumeName, signal)) as { readonly path: string };
       const volume = newLocalVolume(claim, storageClass, { name: volumeName, path, node });
-      await this.#ignoreAlreadyExists(this.context.client.create(persistentVolumes, volume, { signal }));
+      await ignoreErrors(this.context.client.create(persistentVolumes, volume, { signal }), isAlreadyExists);
     } catch (error) {
       if (signal.aborted) throw error;
       const { name } = storageClass.metadata;
@@ -189,7 +180,7 @@ export class LocalVolumeProvisioner extends KeyedLoop {
       await client.update(persistentVolumes, { ...volume, spec }, { signal });
     }
     const status = { ...claim.status, capacity: { ...claim.status?.capacity, storage } };
-    await unlessGone(client.update(persistentVolumeClaims, { ...claim, status }, { subresource: 'status', signal }));
+    await updateStatus(client, persistentVolumeClaims, { ...claim, status }, signal);
     const message = 'Resize volume succeeded';
     this.#recorder.event(claim, { type: 'Normal', reason: 'VolumeResizeSuccessful', message });
   }

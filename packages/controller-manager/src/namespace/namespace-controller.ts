@@ -9,7 +9,7 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
-import { listAll, unlessGone, type ReconcileResult } from '@naru/client';
+import { ignoreErrors, listAll, unlessGone, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -132,12 +132,8 @@ export class NamespaceController extends KeyedLoop {
     const conditions = planConditions(present, progress, formatTime(clock.now()));
     if (conditions === present && namespace.status?.phase === 'Terminating') return namespace;
     const status = { ...namespace.status, phase: 'Terminating', conditions: [...conditions] };
-    try {
-      return await client.update(namespaces, { ...namespace, status }, { subresource: 'status', signal });
-    } catch (error) {
-      // The conditions are only informational, so a conflict need not hold up the deletion.
-      if (!isConflict(error) && !isNotFound(error)) throw error;
-      return namespace;
-    }
+    const request = client.update(namespaces, { ...namespace, status }, { subresource: 'status', signal });
+    // The conditions are only informational, so a conflict need not hold up the deletion.
+    return (await ignoreErrors(request, isConflict, isNotFound)) ?? namespace;
   }
 }

@@ -1,4 +1,5 @@
-import { equalJson, keyOf, nodes, pods, splitKey, type Node, type Pod, type Stored } from '@naru/api';
+import { equalJson, keyOf, nodes, pods, type Node, type Pod, type Stored } from '@naru/api';
+import { getByKey } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { evictPod } from './evict-pod.ts';
@@ -54,8 +55,7 @@ export class TaintEvictionController extends KeyedLoop {
 
   /** Terminated and terminating pods are evicted too, which gives them the DisruptionTarget condition. */
   protected async reconcile(key: string, signal: AbortSignal): Promise<{ requeueAfterMs?: number }> {
-    const { namespace, name } = splitKey(key);
-    const pod = this.#pods.get(namespace, name);
+    const pod = getByKey(this.#pods, key);
     if (pod === undefined) return {};
     const { uid } = pod.metadata;
     const nowMs = this.context.clock.monotonic();
@@ -77,7 +77,7 @@ export class TaintEvictionController extends KeyedLoop {
       await evictPod(this.context, pod, cause, signal);
     } catch (error) {
       // The retry must not start another toleration period.
-      if (this.#pods.get(namespace, name)?.metadata.uid === uid) this.#deadlines.set(uid, deadlineMs);
+      if (getByKey(this.#pods, key)?.metadata.uid === uid) this.#deadlines.set(uid, deadlineMs);
       throw error;
     }
     return {};

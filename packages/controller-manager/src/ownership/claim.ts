@@ -10,7 +10,7 @@ import {
   type Selector,
   type Stored,
 } from '@naru/api';
-import type { Client, Lister } from '@naru/client';
+import { ignoreErrors, type Client, type Informer, type Lister } from '@naru/client';
 import { selectedBy } from '../label-lookup.ts';
 import { planClaims } from './plan.ts';
 
@@ -30,6 +30,17 @@ export const controllerIndex = {
 /** The objects that `owner` controls. The informer must have the `controllerIndex`. */
 export function controlledBy<T extends KubeObject>(lister: Lister<T>, owner: Stored): readonly Stored<T>[] {
   return lister.byIndex(CONTROLLER, owner.metadata.uid);
+}
+
+/** Resolves the object's controller reference among `owners`. Returns undefined unless the kind and UID match. */
+export function cachedControllerOf<O extends KubeObject>(
+  object: KubeObject,
+  owners: Informer<O>,
+): Stored<O> | undefined {
+  const reference = controllerOf(object);
+  if (reference?.kind !== owners.resource.kind) return undefined;
+  const owner = owners.get(namespaceOf(object), reference.name);
+  return owner?.metadata.uid === reference.uid ? owner : undefined;
 }
 
 /** The objects that `owner` controls, plus the orphans that its selector matches. */
@@ -77,30 +88,22 @@ export async function claim<O extends KubeObject, T extends KubeObject>(
     ...plan.adopt.map(async (object) => {
       const added = finalizers.length === 0 ? {} : { finalizers };
       const patch = { metadata: { uid: object.metadata.uid, ownerReferences, ...added } };
-      const adopted = await patchUnlessGone(options, object, patch);
+      const adopted = await patchUnlessGone(object, patch);
       if (adopted !== undefined) claimed.push(adopted);
     }),
     ...plan.release.map(async (object) => {
       const references = [{ $patch: 'delete', uid: owner.metadata.uid }];
       const removed = finalizers.length === 0 ? {} : { '$deleteFromPrimitiveList/finalizers': finalizers };
       const patch = { metadata: { uid: object.metadata.uid, ownerReferences: references, ...removed } };
-      await patchUnlessGone(options, object, patch);
+      await patchUnlessGone(object, patch);
     }),
   ]);
   return claimed;
 
-  async function patchUnlessGone(
-    { client }: ClaimOptions<O, T>,
-    object: Stored<T>,
-    patch: unknown,
-  ): Promise<Stored<T> | undefined> {
+  async function patchUnlessGone(object: Stored<T>, patch: unknown): Promise<Stored<T> | undefined> {
     const { name, namespace } = object.metadata;
-    try {
-      return await client.patch(resource, name, 'strategic', patch, { namespace, signal });
-    } catch (error) {
-      // Invalid means that the object was replaced (its UID differs) or lacks the owner reference.
-      if (isNotFound(error) || isInvalid(error)) return undefined;
-      throw error;
-    }
+    const request = client.patch(resource, name, 'strategic', patch, { namespace, signal });
+    // Invalid means that the object was replaced (its UID differs) or lacks the owner reference.
+    return await ignoreErrors(request, isNotFound, isInvalid);
   }
 }

@@ -1,24 +1,11 @@
-import {
-  controllerOf,
-  equalJson,
-  keyOf,
-  namespaceOf,
-  pods,
-  type KubeObject,
-  type OwnerReference,
-  type Pod,
-  type Resource,
-  type Selector,
-  type Stored,
-} from '@naru/api';
+import { controllerOf, equalJson, keyOf, pods, type KubeObject, type Pod, type Selector, type Stored } from '@naru/api';
 import { SelectorCache, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import type { Expectations } from '../expectations.ts';
-import { claim, claimCandidates, controlledBy, controllerIndex } from './claim.ts';
+import { cachedControllerOf, claim, claimCandidates, controlledBy, controllerIndex } from './claim.ts';
 
 interface OwnedPodsOptions<O extends KubeObject> {
   readonly owners: Informer<O>;
-  readonly ownerResource: Resource<O>;
   readonly selectorOf: (owner: Stored<O>) => Selector;
   /** A condition besides the selector. An owned pod that fails it is released. */
   readonly isMember?: (pod: Stored<Pod>, owner: Stored<O>) => boolean;
@@ -54,7 +41,7 @@ export class OwnedPods<O extends KubeObject> {
 
   /** Resolves a pod's controller reference. Returns undefined unless the kind and UID match. */
   ownerOf(pod: Stored<Pod>): Stored<O> | undefined {
-    return this.#resolve(pod, controllerOf(pod));
+    return cachedControllerOf(pod, this.#options.owners);
   }
 
   /** The cached pods that the owner controls. */
@@ -68,12 +55,12 @@ export class OwnedPods<O extends KubeObject> {
     signal: AbortSignal,
     filter: (pod: Stored<Pod>) => boolean = () => true,
   ): Promise<Stored<Pod>[]> {
-    const { ownerResource, selectorOf, isMember, finalizers } = this.#options;
+    const { owners, selectorOf, isMember, finalizers } = this.#options;
     const selector = selectorOf(owner);
     return await claim({
       client: this.#context.client,
       owner,
-      ownerResource,
+      ownerResource: owners.resource,
       resource: pods,
       selector,
       isMember: (pod) => isMember?.(pod, owner) ?? true,
@@ -81,13 +68,6 @@ export class OwnedPods<O extends KubeObject> {
       signal,
       ...(finalizers === undefined ? {} : { finalizers }),
     });
-  }
-
-  #resolve(pod: Stored<Pod>, reference: OwnerReference | undefined): Stored<O> | undefined {
-    const { owners, ownerResource } = this.#options;
-    if (reference?.kind !== ownerResource.kind) return undefined;
-    const owner = owners.get(namespaceOf(pod), reference.name);
-    return owner?.metadata.uid === reference.uid ? owner : undefined;
   }
 
   #added(pod: Stored<Pod>): void {
@@ -105,13 +85,13 @@ export class OwnedPods<O extends KubeObject> {
 
   #updated(pod: Stored<Pod>, old: Stored<Pod>): void {
     const [reference, oldReference] = [controllerOf(pod), controllerOf(old)];
-    const former = oldReference?.uid === reference?.uid ? undefined : this.#resolve(old, oldReference);
+    const former = oldReference?.uid === reference?.uid ? undefined : this.ownerOf(old);
     if (former !== undefined) this.#options.enqueue(keyOf(former));
     if (pod.metadata.deletionTimestamp !== undefined) {
       this.#deleted(pod);
       return;
     }
-    const owner = this.#resolve(pod, reference);
+    const owner = this.ownerOf(pod);
     if (owner !== undefined) this.#options.enqueue(keyOf(owner));
     else if (reference === undefined)
       if (oldReference !== undefined || !equalJson(pod.metadata.labels, old.metadata.labels))

@@ -5,7 +5,6 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   pods,
-  splitKey,
   storageClasses,
   storageClassNameOf,
   volumeAnnotations,
@@ -14,9 +13,10 @@ import {
   type StorageClass,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventNote, type ReconcileResult } from '@naru/client';
+import { getByKey, unlessGone, type EventNote, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { updateStatus } from '../writes.ts';
 import { BY_CLAIM, claimIndex } from './claim-index.ts';
 import { initialCapacity, planClaim, planVolume, reclaimFailure } from './plan.ts';
 
@@ -104,11 +104,10 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     this.#volumes.addHandlers({
       added: enqueue,
       updated: enqueue,
-      deleted(volume) {
-        for (const key of claimRefKeyOf(volume)) enqueueClaim(key);
+      deleted: (volume) => {
+        for (const key of claimRefKeyOf(volume)) this.#enqueueClaim(key);
       },
     });
-    const enqueueClaim = (key: string): void => this.#enqueueClaim(key);
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void> {
@@ -121,8 +120,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
   }
 
   async #syncClaim(key: string, signal: AbortSignal): Promise<'waits' | void> {
-    const { namespace, name } = splitKey(key);
-    const claim = this.#claims.get(namespace, name);
+    const claim = getByKey(this.#claims, key);
     if (claim === undefined) return undefined;
     const plan = planClaim({
       claim,
@@ -225,8 +223,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     } = claim.status ?? {};
     const status = { ...others, ...binding };
     if (equalJson(status, claim.status)) return;
-    const next = { ...claim, status };
-    await unlessGone(this.context.client.update(persistentVolumeClaims, next, { subresource: 'status', signal }));
+    await updateStatus(this.context.client, persistentVolumeClaims, { ...claim, status }, signal);
   }
 
   async #setPhase(

@@ -49,8 +49,8 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
   readonly #pods = this.context.informers.informer(pods, { indexers: labelIndex });
   /** Only virtual time needs them. */
   readonly #apiServices: Informer<APIService> | undefined;
-  readonly #scales: ScaleClient;
-  readonly #metrics: MetricsReader;
+  readonly #scales = new ScaleClient(this.context.client);
+  readonly #metrics = new MetricsReader(this.context.client, this.#scales);
   readonly #recorder = this.context.recorder('horizontal-pod-autoscaler');
   /** Each autoscaler's recommendations and scale events during this leadership term. */
   readonly #histories = new Map<string, History>();
@@ -62,8 +62,6 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       name: 'horizontalpodautoscaler',
       workers: context.options.concurrentSyncs.horizontalPodAutoscaler,
     });
-    this.#scales = new ScaleClient(context.client);
-    this.#metrics = new MetricsReader(context.client, this.#scales);
     this.#apiServices = context.clock.virtual === undefined ? undefined : context.informers.informer(apiServices);
     this.#autoscalers.addHandlers({
       added: (autoscaler) => this.queue.add(keyOf(autoscaler)),

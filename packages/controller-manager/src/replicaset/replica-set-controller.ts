@@ -6,12 +6,11 @@ import {
   keyOf,
   namespaceOf,
   pods,
-  splitKey,
   type KubeObject,
   type Pod,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
+import { getByKey, type EventRecorder, type Informer } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
@@ -22,6 +21,7 @@ import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { podFromTemplate } from '../pod/plan/pod-from-template.ts';
 import { isPodActive, isPodReady, isPodTerminating } from '../pod/plan/pod-state.ts';
+import { updateStatus } from '../writes.ts';
 import {
   availabilityRequeueMs,
   batchDelayMs,
@@ -37,7 +37,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
   readonly #kind: ReplicaKind<T>;
   readonly #owners: Informer<T>;
   readonly #owned: OwnedPods<T>;
-  readonly #expectations: Expectations;
+  readonly #expectations = this.disposables.use(new Expectations(this.context.clock, (key) => this.queue.add(key)));
   readonly #podControl: PodControl;
   /** The number of pods that have become ready since each owner's last sync. */
   readonly #newlyReady = new Map<string, number>();
@@ -45,7 +45,6 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
   constructor(context: ControllerContext, kind: ReplicaKind<T>, workers: number) {
     super(context, { name: kind.resource.singular === 'replicaset' ? 'replicaset' : 'replicationmanager', workers });
     this.#kind = kind;
-    this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
     const recorder: EventRecorder = context.recorder(kind.component);
     this.#podControl = new PodControl(context.client, recorder, this.#expectations);
     this.#owners = context.informers.informer(kind.resource, { indexers: controllerIndex });
@@ -56,7 +55,6 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     });
     this.#owned = new OwnedPods(context, {
       owners: this.#owners,
-      ownerResource: kind.resource,
       selectorOf: (owner) => kind.view(owner).selector,
       expectations: this.#expectations,
       enqueue: (key) => this.#enqueueBatched(key),
@@ -92,8 +90,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
   }
 
   #enqueueBatched(key: string): void {
-    const { namespace, name } = splitKey(key);
-    const owner = this.#owners.get(namespace, name);
+    const owner = getByKey(this.#owners, key);
     const delayMs = owner === undefined ? 0 : batchDelayMs(this.#kind.view(owner), this.#newlyReady.get(key));
     if (delayMs === 0) this.queue.add(key);
     else this.queue.addAfter(key, delayMs, 'retry');
@@ -101,8 +98,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
 
   protected override async reconcile(key: string, signal: AbortSignal): Promise<void> {
     this.#newlyReady.delete(key);
-    const { namespace, name } = splitKey(key);
-    const owner = this.#owners.get(namespace, name);
+    const owner = getByKey(this.#owners, key);
     if (owner === undefined) return;
     const satisfied = this.#expectations.satisfied(owner);
     const view = this.#kind.view(owner);
@@ -118,10 +114,8 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     const availableInMs = availabilityRequeueMs(view, active, nowMs);
     if (availableInMs !== undefined) this.queue.addAfter(key, availableInMs);
     const status = planStatus(view, { active, terminating }, failure, { ms: nowMs, time: formatTime(nowMs) });
-    if (status !== view.status) {
-      const options = { namespace, subresource: 'status', signal };
-      await unlessGone(this.context.client.update(this.#kind.resource, this.#kind.withStatus(owner, status), options));
-    }
+    if (status !== view.status)
+      await updateStatus(this.context.client, this.#kind.resource, this.#kind.withStatus(owner, status), signal);
     if (failure !== undefined) throw failure.error;
   }
 

@@ -9,7 +9,6 @@ import {
   resourceSlices,
   ruleSelectsDevice,
   setCondition,
-  splitKey,
   type DeviceTaintRule,
   type Model,
   type Pod,
@@ -17,11 +16,12 @@ import {
   type ResourceSlice,
   type Stored,
 } from '@naru/api';
-import { Controller, unlessGone, type ReconcileResult } from '@naru/client';
+import { getByKey, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { evictPod } from '../node-lifecycle/evict-pod.ts';
 import { tolerationSeconds } from '../node-lifecycle/plan/taints.ts';
+import { updateStatus } from '../writes.ts';
 import { podConsumersOf } from './plan.ts';
 import { evictionCondition } from './taint-rule-status.ts';
 
@@ -74,20 +74,15 @@ export class DeviceTaintEvictionController extends KeyedLoop {
   readonly #rules = this.context.informers.informer(deviceTaintRules);
   readonly #recorder = this.context.recorder('device-taint-eviction-controller');
   /** Writes the rules' statuses. A key is the name of a rule. */
-  readonly #ruleStatuses: Controller;
+  readonly #ruleStatuses = this.addQueue(
+    { name: 'device-taint-rule-status' },
+    async (name, signal) => await this.#report(name, signal),
+  );
   /** The UIDs of the pods that each rule has evicted in this leadership term, by the rule's UID. */
   readonly #evicted = new Map<string, Set<string>>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'device-taint-eviction-controller' });
-    const { clock, logger, registry } = context;
-    this.#ruleStatuses = new Controller({
-      name: 'device-taint-rule-status',
-      clock,
-      logger,
-      registry,
-      reconcile: async (name, { signal }) => await this.#report(name, signal),
-    });
     const enqueue = (claims: readonly ResourceClaim[]): void => {
       for (const claim of claims) this.queue.add(keyOf(claim));
     };
@@ -118,19 +113,8 @@ export class DeviceTaintEvictionController extends KeyedLoop {
     this.#pods.addHandlers({ added: podChanged, updated: podChanged });
   }
 
-  override start(signal: AbortSignal): void {
-    super.start(signal);
-    this.#ruleStatuses.start(signal);
-  }
-
-  override async [Symbol.asyncDispose](): Promise<void> {
-    await super[Symbol.asyncDispose]();
-    await this.#ruleStatuses[Symbol.asyncDispose]();
-  }
-
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void> {
-    const { namespace, name } = splitKey(key);
-    const claim = this.#claims.get(namespace, name);
+    const claim = getByKey(this.#claims, key);
     if (claim === undefined) return;
     this.#reportSoon(claim);
     const times = resultsOf(claim).flatMap((result) =>
@@ -201,12 +185,6 @@ export class DeviceTaintEvictionController extends KeyedLoop {
     const now = formatTime(clock.now());
     const conditions = setCondition(rule.status?.conditions, { ...condition, lastTransitionTime: now }, now);
     if (conditions === rule.status?.conditions) return;
-    await unlessGone(
-      client.update(
-        deviceTaintRules,
-        { ...rule, status: { conditions: [...conditions] } },
-        { subresource: 'status', signal },
-      ),
-    );
+    await updateStatus(client, deviceTaintRules, { ...rule, status: { conditions: [...conditions] } }, signal);
   }
 }

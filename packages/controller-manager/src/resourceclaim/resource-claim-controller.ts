@@ -7,12 +7,11 @@ import {
   pods,
   resourceClaims,
   resourceClaimTemplates,
-  splitKey,
   type Pod,
   type ResourceClaim,
   type Stored,
 } from '@naru/api';
-import type { ReconcileResult } from '@naru/client';
+import { getByKey, unlessGone, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -91,12 +90,11 @@ export class ResourceClaimController extends KeyedLoop {
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void> {
-    const { namespace, name } = splitKey(key.slice(key.indexOf(':') + 1));
     if (key.startsWith(POD)) {
-      const pod = this.#pods.get(namespace, name);
+      const pod = getByKey(this.#pods, key.slice(key.indexOf(':') + 1));
       return pod && (await this.#syncPod(pod, signal));
     }
-    const claim = this.#claims.get(namespace, name);
+    const claim = getByKey(this.#claims, key.slice(key.indexOf(':') + 1));
     return claim && (await this.#syncClaim(claim, signal));
   }
 
@@ -154,7 +152,7 @@ export class ResourceClaimController extends KeyedLoop {
       let pod = this.#pods.get(namespace, name);
       if (pod?.metadata.uid !== uid) {
         // The cache may be behind the scheduler, and a wrong release would give a device to two pods.
-        pod = await this.#readPod(namespace, name, signal);
+        pod = await unlessGone(client.get(pods, name, options));
         if (pod?.metadata.uid === uid) requeueAfterMs = UNCACHED_POD_RECHECK_MS;
       }
       if (pod?.metadata.uid !== uid || isPodDone(pod)) done.add(uid);
@@ -176,14 +174,5 @@ export class ResourceClaimController extends KeyedLoop {
       if (!isNotFound(error)) throw error;
     }
     return { requeueAfterMs };
-  }
-
-  async #readPod(namespace: string, name: string, signal: AbortSignal): Promise<Stored<Pod> | undefined> {
-    try {
-      return await this.context.client.get(pods, name, { namespace, signal });
-    } catch (error) {
-      if (isNotFound(error)) return undefined;
-      throw error;
-    }
   }
 }

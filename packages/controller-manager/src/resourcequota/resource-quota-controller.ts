@@ -17,9 +17,10 @@ import {
   type Resource,
   type ResourceClaim,
 } from '@naru/api';
-import { unlessGone, type ReconcileResult } from '@naru/client';
+import type { ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { updateStatus } from '../writes.ts';
 import { CountedObjects } from './counted-objects.ts';
 import { countedKinds, lowers, planStatus } from './plan.ts';
 
@@ -44,6 +45,7 @@ export class ResourceQuotaController extends KeyedLoop {
       unserved: (kind) => this.#recount(kind),
       deviceClassChanged: () => this.#recount(resourceClaims),
     });
+    this.disposables.use(this.#objects);
     const { queue } = this;
     this.#quotas.addHandlers({
       added: (quota) => queue.add(keyOf(quota)),
@@ -65,11 +67,6 @@ export class ResourceQuotaController extends KeyedLoop {
   override start(signal: AbortSignal): void {
     this.#signal = signal;
     super.start(signal);
-  }
-
-  override async [Symbol.asyncDispose](): Promise<void> {
-    await super[Symbol.asyncDispose]();
-    await this.#objects[Symbol.asyncDispose]();
   }
 
   #recount(kind: GroupResource, namespace?: string): void {
@@ -137,9 +134,7 @@ export class ResourceQuotaController extends KeyedLoop {
     const requeueKind = fallsWithTime ? undefined : 'periodic';
     const resync = { requeueAfterMs: options.resourceQuotaSyncPeriodMs, requeueKind } as const;
     if (status === undefined) return resync;
-    const updated = await unlessGone(
-      client.update(resourceQuotas, { ...quota, status }, { subresource: 'status', signal }),
-    );
+    const updated = await updateStatus(client, resourceQuotas, { ...quota, status }, signal);
     if (updated === undefined) return {};
     return lowers(quota, status) ? { requeueAfterMs: RECOUNT_MS } : resync;
   }

@@ -3,14 +3,13 @@ import {
   nodes,
   rangesContain,
   services,
-  splitKey,
   type Cidr,
   type IpRange,
   type Node,
   type Service,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { getByKey, unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { balancerAddresses, isOurs, planLoadBalancer, type AddressSources } from './plan.ts';
@@ -84,8 +83,7 @@ export class ServiceLbController extends KeyedLoop {
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
     if (key === LEASE_KEY) return await this.#lease?.reconcile(signal);
-    const { namespace, name } = splitKey(key);
-    const service = this.#services.get(namespace, name);
+    const service = getByKey(this.#services, key);
     this.#waiting.delete(key);
     for (const [each, written] of this.#allocated)
       if (this.#services.hasObserved(written)) this.#allocated.delete(each);

@@ -8,7 +8,8 @@ import {
   type Namespace,
   type Stored,
 } from '@naru/api';
-import type { Cancel, DynamicTls } from '@naru/component';
+import { ignoreErrors } from '@naru/client';
+import type { DynamicTls } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
@@ -21,7 +22,6 @@ export class RootCaPublisher extends KeyedLoop {
   readonly #configMaps = this.context.informers.informer(configMaps, {
     fieldSelector: `metadata.name=${ROOT_CA_CONFIG_MAP}`,
   });
-  readonly #forgetRootCa: Cancel;
 
   constructor(context: ControllerContext, rootCa: DynamicTls) {
     super(context, { name: 'root_ca_cert_publisher' });
@@ -33,35 +33,18 @@ export class RootCaPublisher extends KeyedLoop {
       if (metadata.name === ROOT_CA_CONFIG_MAP) queue.add(namespaceOf({ metadata }));
     };
     this.#configMaps.addHandlers({ updated: changed, deleted: changed });
-    this.#forgetRootCa = rootCa.onChange(() => {
+    const enqueueAll = (): void => {
       for (const namespace of this.#namespaces.list()) enqueue(namespace);
-    });
-  }
-
-  override async [Symbol.asyncDispose](): Promise<void> {
-    this.#forgetRootCa();
-    await super[Symbol.asyncDispose]();
+    };
+    this.disposables.defer(rootCa.onChange(enqueueAll));
   }
 
   protected async reconcile(namespace: string, signal: AbortSignal): Promise<void> {
     const { client } = this.context;
     const present = this.#configMaps.get(namespace, ROOT_CA_CONFIG_MAP);
     const plan = planRootCa(this.#namespaces.get('', namespace), present, this.#rootCa.current.ca ?? '');
-    try {
-      switch (plan.type) {
-        case 'none':
-          return;
-        case 'create':
-          await client.create(configMaps, plan.configMap, { signal });
-          return;
-        case 'update':
-          await client.update(configMaps, plan.configMap, { signal });
-          return;
-        default:
-          plan satisfies never;
-      }
-    } catch (error) {
-      if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
-    }
+    if (plan.type === 'none') return;
+    const request = client[plan.type](configMaps, plan.configMap, { signal });
+    await ignoreErrors(request, isAlreadyExists, isNamespaceTerminating, isNotFound);
   }
 }

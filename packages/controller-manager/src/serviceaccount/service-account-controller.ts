@@ -1,4 +1,5 @@
 import { isAlreadyExists, namespaceOf, namespaces, serviceAccounts, type Namespace, type Stored } from '@naru/api';
+import { ignoreErrors } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
@@ -25,10 +26,7 @@ export class ServiceAccountController extends KeyedLoop {
     const present = this.#serviceAccounts.get(namespace, DEFAULT_SERVICE_ACCOUNT);
     const wanted = planServiceAccount(this.#namespaces.get('', namespace), present);
     if (wanted === undefined) return;
-    try {
-      await this.context.client.create(serviceAccounts, wanted, { signal });
-    } catch (error) {
-      if (!isAlreadyExists(error) && !isNamespaceTerminating(error)) throw error;
-    }
+    const request = this.context.client.create(serviceAccounts, wanted, { signal });
+    await ignoreErrors(request, isAlreadyExists, isNamespaceTerminating);
   }
 }

@@ -11,10 +11,12 @@ import {
   type Secret,
   type ServiceAccount,
 } from '@naru/api';
-import { Controller, unlessGone, type Informer } from '@naru/client';
-import { issueJwt, type Cancel } from '@naru/component';
-import type { ControllerContext, ControlLoop } from '../controller-context.ts';
+import { unlessGone } from '@naru/client';
+import { issueJwt } from '@naru/component';
+import type { ControllerContext } from '../controller-context.ts';
+import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
+import { deleteByUid } from '../writes.ts';
 import { ACCOUNT_UID, isTokenOf, newTokenSecret, planTokenSecret, withToken } from './plan/token.ts';
 
 /**
@@ -22,73 +24,48 @@ import { ACCOUNT_UID, isTokenOf, newTokenSecret, planTokenSecret, withToken } fr
  * one is removed from its ServiceAccount's `secrets`. If the feature gate LegacyServiceAccountTokenNoAutoGeneration is off,
  * also creates one for each ServiceAccount.
  */
-export class TokensController implements ControlLoop {
-  readonly #context: ControllerContext;
+export class TokensController extends KeyedLoop {
   readonly #key: KeyObject;
-  readonly #accounts: Informer<ServiceAccount>;
-  readonly #secrets: Informer<Secret>;
-  readonly #secretController: Controller;
-  readonly #accountController: Controller;
-  readonly #referenceController: Controller;
-  readonly #forgetRootCa: Cancel | undefined;
+  readonly #accounts = this.context.informers.informer(serviceAccounts);
+  readonly #secrets = this.context.informers.informer(secrets, {
+    fieldSelector: `type=${secretTypes.serviceAccountToken}`,
+  });
 
   constructor(context: ControllerContext, key: KeyObject) {
-    this.#context = context;
+    const { options } = context;
+    const workers = options.concurrentSyncs.serviceAccount;
+    super(context, { name: 'serviceaccount_tokens_secret', workers });
     this.#key = key;
-    this.#accounts = context.informers.informer(serviceAccounts);
-    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.serviceAccountToken}` });
-    const { clock, logger, registry, options } = context;
-    const shared = { workers: options.concurrentSyncs.serviceAccount, clock, logger, registry };
-    this.#secretController = new Controller({
-      ...shared,
-      name: 'serviceaccount_tokens_secret',
-      reconcile: async (key, { signal }) => await this.#reconcileSecret(key, signal),
-    });
-    this.#accountController = new Controller({
-      ...shared,
-      name: 'serviceaccount_tokens_service',
-      reconcile: async (key, { signal }) => await this.#reconcileAccount(key, signal),
-    });
-    this.#referenceController = new Controller({
-      ...shared,
-      name: 'serviceaccount-token-reference',
-      reconcile: async (key, { signal }) => await this.#reconcileReference(key, signal),
-    });
+    const accounts = this.addQueue(
+      { name: 'serviceaccount_tokens_service', workers },
+      async (key, signal) => await this.#reconcileAccount(key, signal),
+    );
+    const references = this.addQueue(
+      { name: 'serviceaccount-token-reference', workers },
+      async (key, signal) => await this.#reconcileReference(key, signal),
+    );
     const deleted = ({ metadata: { namespace, name, annotations = {} } }: Secret): void => {
       const accountName = annotations[wellKnownAnnotations.serviceAccountName] ?? '';
       const accountUid = annotations[ACCOUNT_UID] ?? '';
-      if (accountName !== '')
-        this.#referenceController.queue.add(JSON.stringify([namespace, name, accountName, accountUid]));
+      if (accountName !== '') references.queue.add(JSON.stringify([namespace, name, accountName, accountUid]));
     };
-    const changed = (secret: Secret): void => this.#secretController.queue.add(keyOf(secret));
+    const changed = (secret: Secret): void => this.queue.add(keyOf(secret));
     this.#secrets.addHandlers({ added: changed, updated: changed, deleted });
     const accountChanged = (account: ServiceAccount): void => {
       for (const secret of this.#secrets.list(account.metadata.namespace))
         if (secret.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] === account.metadata.name)
           changed(secret);
-      if (options.legacyServiceAccountTokens) this.#accountController.queue.add(keyOf(account));
+      if (options.legacyServiceAccountTokens) accounts.queue.add(keyOf(account));
     };
     this.#accounts.addHandlers({ added: accountChanged, updated: accountChanged, deleted: accountChanged });
-    this.#forgetRootCa = options.rootCa?.onChange(() => {
+    const enqueueAll = (): void => {
       for (const secret of this.#secrets.list()) changed(secret);
-    });
+    };
+    if (options.rootCa !== undefined) this.disposables.defer(options.rootCa.onChange(enqueueAll));
   }
 
-  start(signal: AbortSignal): void {
-    this.#secretController.start(signal);
-    this.#accountController.start(signal);
-    this.#referenceController.start(signal);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#forgetRootCa?.();
-    await this.#secretController[Symbol.asyncDispose]();
-    await this.#accountController[Symbol.asyncDispose]();
-    await this.#referenceController[Symbol.asyncDispose]();
-  }
-
-  async #reconcileSecret(key: string, signal: AbortSignal): Promise<void> {
-    const { client, options } = this.#context;
+  protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
+    const { client, options } = this.context;
     const { namespace, name } = splitKey(key);
     const secret = this.#secrets.get(namespace, name);
     if (secret === undefined || secret.metadata.deletionTimestamp !== undefined) return;
@@ -97,10 +74,8 @@ export class TokensController implements ControlLoop {
     // Confirm a cache miss with the API server: the ServiceAccount may have just been created.
     account ??= await unlessGone(client.get(serviceAccounts, accountName, { namespace, signal }));
     const plan = planTokenSecret(secret, account, options.rootCa?.current.ca);
-    if (plan.type === 'delete') {
-      const { uid } = secret.metadata;
-      await unlessGone(client.delete(secrets, name, { namespace, signal, body: { preconditions: { uid } } }));
-    } else if (plan.type === 'fill') {
+    if (plan.type === 'delete') await deleteByUid(client, secrets, secret, signal);
+    else if (plan.type === 'fill') {
       const { claims } = plan;
       const filled = claims === undefined ? plan.secret : withToken(plan.secret, await this.#sign(claims));
       await unlessGone(client.update(secrets, filled, { signal }));
@@ -108,7 +83,7 @@ export class TokensController implements ControlLoop {
   }
 
   async #sign(claims: Parameters<typeof issueJwt>[0]): Promise<string> {
-    using _ = this.#context.clock.virtual?.begin({ description: 'signing of a ServiceAccount token' });
+    using _ = this.context.clock.virtual?.begin({ description: 'signing of a ServiceAccount token' });
     return await issueJwt(claims, this.#key);
   }
 
@@ -117,7 +92,7 @@ export class TokensController implements ControlLoop {
    * not show whether that was a token.
    */
   async #reconcileReference(key: string, signal: AbortSignal): Promise<void> {
-    const { client } = this.#context;
+    const { client } = this.context;
     const [namespace, name, accountName, accountUid] = JSON.parse(key) as [string, string, string, string];
     if (this.#secrets.get(namespace, name) !== undefined) return;
     const account = await unlessGone(client.get(serviceAccounts, accountName, { namespace, signal }));
@@ -130,7 +105,7 @@ export class TokensController implements ControlLoop {
 
   /** Ensures that the ServiceAccount has a token Secret and lists it in `secrets`. */
   async #reconcileAccount(key: string, signal: AbortSignal): Promise<void> {
-    const { client, random } = this.#context;
+    const { client, random } = this.context;
     const { namespace, name } = splitKey(key);
     const account = this.#accounts.get(namespace, name);
     if (account === undefined || account.metadata.deletionTimestamp !== undefined) return;

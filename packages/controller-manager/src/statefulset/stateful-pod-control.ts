@@ -15,6 +15,7 @@ import {
 import { unlessGone, type Client, type EventRecorder, type Lister } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
+import { deleteByUid } from '../writes.ts';
 import {
   claimNames,
   claimsFor,
@@ -64,11 +65,13 @@ export class StatefulPodControl {
         return await this.#create(set, action.pod, signal);
       case 'update':
         return await this.#recordPodEvent('Update', set, action.pod, this.#update(set, action.pod, signal));
-      case 'delete': {
-        const { name, namespace, uid } = action.pod.metadata;
-        const request = this.#client.delete(pods, name, { namespace, signal, body: { preconditions: { uid } } });
-        return await this.#recordPodEvent('Delete', set, action.pod, unlessGone(request));
-      }
+      case 'delete':
+        return await this.#recordPodEvent(
+          'Delete',
+          set,
+          action.pod,
+          deleteByUid(this.#client, pods, action.pod, signal),
+        );
       case 'createClaims':
         await this.#createClaims(set, action.pod, signal);
         return await this.#recordFailure('Update', set, action.pod, this.#ownClaims(set, action.pod, signal));

@@ -14,7 +14,7 @@ import {
   type StatefulSet,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type ReconcileResult } from '@naru/client';
+import type { ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { planTruncation, REVISION_HASH_LABEL, type HistoryPlan } from '../history/plan.ts';
@@ -23,6 +23,7 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { nextAvailableMs } from '../pod/plan/pod-state.ts';
+import { updateStatus } from '../writes.ts';
 import { parsePodName, revisionOf } from './plan/identity.ts';
 import { planActions, type Batch, type StatefulSetAction } from './plan.ts';
 import { planStatus } from './plan/status.ts';
@@ -34,14 +35,13 @@ export class StatefulSetController extends KeyedLoop {
   readonly #claims = this.context.informers.informer(persistentVolumeClaims);
   readonly #owned: OwnedPods<StatefulSet>;
   readonly #history: RevisionHistory<StatefulSet>;
-  readonly #expectations: Expectations;
+  readonly #expectations = this.disposables.use(new Expectations(this.context.clock, (key) => this.queue.add(key)));
   readonly #podControl: StatefulPodControl;
   /** The resourceVersion that the last status update replaced, by key. */
   readonly #replacedVersions = new Map<string, string | undefined>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'statefulset', workers: context.options.concurrentSyncs.statefulSet });
-    this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
     this.#history = new RevisionHistory(context, {
       owners: this.#statefulSets,
       hashLabel: REVISION_HASH_LABEL,
@@ -61,7 +61,6 @@ export class StatefulSetController extends KeyedLoop {
     });
     this.#owned = new OwnedPods(context, {
       owners: this.#statefulSets,
-      ownerResource: statefulSets,
       selectorOf: ({ spec }) => labelSelectorFrom(spec?.selector),
       isMember: (pod, { metadata }) => parsePodName(pod.metadata.name)?.set === metadata.name,
       expectations: this.#expectations,
@@ -111,8 +110,7 @@ export class StatefulSetController extends KeyedLoop {
     const status = planStatus(observed, new Set(replaced.map(({ pod }) => pod)));
     try {
       if (!semanticDeepEqual(status, statefulSet.status ?? {})) {
-        const options = { namespace, subresource: 'status', signal };
-        const updated = await unlessGone(client.update(statefulSets, { ...statefulSet, status }, options));
+        const updated = await updateStatus(client, statefulSets, { ...statefulSet, status }, signal);
         if (updated !== undefined && updated.metadata.resourceVersion !== resourceVersion)
           this.#replacedVersions.set(key, resourceVersion);
       }

@@ -6,15 +6,15 @@ import {
   persistentVolumeClaims,
   pods,
   setCondition,
-  splitKey,
   wellKnownFinalizers,
   type PersistentVolumeClaim,
   type Pod,
 } from '@naru/api';
-import { listAll, unlessGone } from '@naru/client';
+import { getByKey, listAll, unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
+import { updateStatus } from '../writes.ts';
 import {
   hasEnded,
   isShutDown,
@@ -50,8 +50,7 @@ export class PvcProtectionController extends KeyedLoop {
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
-    const { namespace, name } = splitKey(key);
-    const claim = this.#claims.get(namespace, name);
+    const claim = getByKey(this.#claims, key);
     if (claim === undefined) return;
     const step = planFinalizer(claim, wellKnownFinalizers.pvcProtection);
     if (step === undefined) return await this.#reportUse(claim, signal);
@@ -70,8 +69,7 @@ export class PvcProtectionController extends KeyedLoop {
     if (condition === undefined || findCondition(claim.status?.conditions, 'Unused')?.status === condition.status)
       return;
     const conditions = [...setCondition(claim.status?.conditions, condition, formatTime(clock.now()))];
-    const next = { ...claim, status: { ...claim.status, conditions } };
-    await unlessGone(client.update(persistentVolumeClaims, next, { subresource: 'status', signal }));
+    await updateStatus(client, persistentVolumeClaims, { ...claim, status: { ...claim.status, conditions } }, signal);
   }
 
   /** Whether any pod uses the PVC. A negative answer from the cache is confirmed with a live list, as the cache may be stale. */

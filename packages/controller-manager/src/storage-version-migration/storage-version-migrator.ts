@@ -10,10 +10,11 @@ import {
   storageVersionMigrations,
   type Resource,
 } from '@naru/api';
-import { listPages, unlessGone } from '@naru/client';
+import { ignoreErrors, listPages, unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { updateStatus } from '../writes.ts';
 import { conditions, definitionStatus, has, hasEnded, nextOf, targetOf, type Migration } from './plan.ts';
 
 const BY_TARGET = 'target';
@@ -45,9 +46,7 @@ export class StorageVersionMigrator extends KeyedLoop {
     const now = formatTime(clock.now());
     const next = condition === undefined ? all : setCondition(all, { ...condition, lastTransitionTime: now }, now);
     const status = { ...migration.status, ...fields, conditions: [...next] };
-    await unlessGone(
-      client.update(storageVersionMigrations, { ...migration, status }, { subresource: 'status', signal }),
-    );
+    await updateStatus(client, storageVersionMigrations, { ...migration, status }, signal);
   }
 
   async #step(
@@ -101,11 +100,8 @@ export class StorageVersionMigrator extends KeyedLoop {
           throw new Error('the migration was deleted');
         const { name, namespace, uid, resourceVersion = '0' } = metadata;
         if (BigInt(resourceVersion) > start) continue;
-        await client
-          .patch(resource, name, 'merge', { metadata: { uid, resourceVersion } }, { namespace, signal })
-          .catch((error: unknown) => {
-            if (!isConflict(error) && !isNotFound(error)) throw error;
-          });
+        const patch = { metadata: { uid, resourceVersion } };
+        await ignoreErrors(client.patch(resource, name, 'merge', patch, { namespace, signal }), isConflict, isNotFound);
       }
   }
 

@@ -1,4 +1,5 @@
-import { keyOf, persistentVolumeClaims, splitKey, storageOf, type PersistentVolumeClaim } from '@naru/api';
+import { keyOf, persistentVolumeClaims, storageOf, type PersistentVolumeClaim } from '@naru/api';
+import { getByKey } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 
@@ -17,8 +18,7 @@ export class PersistentVolumeExpanderController extends KeyedLoop {
   }
 
   protected async reconcile(key: string): Promise<void> {
-    const { namespace, name } = splitKey(key);
-    const claim = this.#claims.get(namespace, name);
+    const claim = getByKey(this.#claims, key);
     if (claim?.status?.phase !== 'Bound') return;
     if (requestOf(claim).compare(storageOf(claim.status.capacity)) <= 0) return;
     const message = 'waiting for an external controller to expand this PVC';

@@ -1,5 +1,5 @@
-import { nodes, rangesContain, splitKey, type EndpointSlice, type IpRange, type Node, type Service } from '@naru/api';
-import type { Informer, InformerFactory } from '@naru/client';
+import { nodes, rangesContain, type EndpointSlice, type IpRange, type Node, type Service } from '@naru/api';
+import { getByKey, type Informer, type InformerFactory } from '@naru/client';
 import { isEligible } from '../plan/announcement.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
 import { proxiedServices, proxiedSlices } from '../proxier.ts';
@@ -54,8 +54,7 @@ export class AnnouncedServices {
     const selected = new Map<string, AnnouncedService>();
     if (pool.length === 0) return selected;
     for (const [key, ports] of this.#ports) {
-      const { namespace, name } = splitKey(key);
-      const service = this.#services.get(namespace, name);
+      const service = getByKey(this.#services, key);
       if (service === undefined || (service.spec?.loadBalancerClass ?? '') !== '' || !this.#isEligible(key, service))
         continue;
       for (const port of ports)
