@@ -1,5 +1,4 @@
-import { collectProcessMetrics, RestClientMetrics, type Environment } from '@naru/component';
-import { Registry } from 'prom-client';
+import { newProcessRegistry, RestClientMetrics, type Environment, type Registry } from '@naru/component';
 import { RestClient, type RestClientOptions } from './rest-client.ts';
 import { SharedInformerFactory } from './shared-informer-factory.ts';
 import { withoutManagedFields } from './shared-informer.ts';
@@ -11,8 +10,7 @@ export function connectComponent(
   { clock, random, logger }: Pick<Environment, 'clock' | 'random' | 'logger'>,
   transform = withoutManagedFields,
 ): { readonly registry: Registry; readonly client: RestClient; readonly informers: SharedInformerFactory } {
-  const registry = new Registry();
-  collectProcessMetrics(registry);
+  const registry = newProcessRegistry();
   const client = cleanup.use(new RestClient({ ...api, clock, metrics: new RestClientMetrics(registry) }));
   const informers = cleanup.use(new SharedInformerFactory({ client, clock, random, logger, transform }));
   return { registry, client, informers };

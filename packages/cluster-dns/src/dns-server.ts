@@ -1,4 +1,5 @@
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { HostPort, Logger } from '@naru/component';
 import type { Protocol } from './forwarder.ts';
@@ -84,13 +85,9 @@ export class DnsServer implements AsyncDisposable {
       // Destinations are always IP addresses, and Node's default lookup would delay each response by a tick.
       lookup: (address, _options, done) => done(null, address, 0),
     });
-    await new Promise<void>((resolve, reject) => {
-      socket.once('error', reject);
-      socket.bind({ address: host, port, exclusive: true }, () => {
-        socket.off('error', reject);
-        resolve();
-      });
-    });
+    const bound = once(socket, 'listening');
+    socket.bind({ address: host, port, exclusive: true });
+    await bound;
     this.#udp = socket;
     socket.on('error', (error) => this.#options.logger.warn({ err: error }, 'socket error'));
     socket.on('message', (message, client) => {

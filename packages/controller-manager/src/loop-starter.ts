@@ -1,6 +1,6 @@
 import type { Informer, InformerFactory } from '@naru/client';
 import type { KubeObject } from '@naru/api';
-import { realTime } from '@naru/component';
+import { realTime, waitAtMost } from '@naru/component';
 import type { ControlLoop, ControllerContext } from './controller-context.ts';
 
 /** How long controllers wait for all caches to sync. After that, each waits only for its own. */
@@ -40,9 +40,7 @@ export class LoopStarter {
   async start(signal: AbortSignal): Promise<void> {
     const { informers, clock, logger } = this.#context;
     informers.start(signal);
-    const late = Promise.withResolvers<void>();
-    const cancel = realTime(clock).after(SYNC_WAIT_MS, () => late.resolve());
-    await Promise.race([informers.synced({ signal }), late.promise]).finally(cancel);
+    await waitAtMost(realTime(clock), SYNC_WAIT_MS, informers.synced({ signal }));
     const waiting = [...this.#loops.values()].flat().filter(({ hasSynced }) => !hasSynced);
     const resources = [...new Set(waiting.map(({ resource }) => resource.resource))];
     if (resources.length > 0)

@@ -16,9 +16,9 @@ import {
 } from '@naru/client';
 import {
   checkpointMetrics,
-  collectProcessMetrics,
   DynamicTls,
   HealthServer,
+  newProcessRegistry,
   RestClientMetrics,
   Suspender,
   type Component,
@@ -27,7 +27,6 @@ import {
   type Suspendable,
   type TlsMaterial,
 } from '@naru/component';
-import { Registry } from 'prom-client';
 import type { ControllerContext } from './controller-context.ts';
 import { selectControllers } from './controllers.ts';
 import { LoopStarter } from './loop-starter.ts';
@@ -78,8 +77,7 @@ export async function start(serverOptions: ServerOptions, environment: Environme
   const make = selectControllers(controllers);
   const options = withDefaults(settings);
   await using cleanup = new AsyncDisposableStack();
-  const registry = new Registry();
-  collectProcessMetrics(registry);
+  const registry = newProcessRegistry();
   const access = { ...api, clock, userAgent: NAME, metrics: new RestClientMetrics(registry) };
   const client = cleanup.use(new RestClient(access));
   const { leaderElect, resourceNamespace: namespace, resourceName: name, ...times } = leaderElection;

@@ -3,47 +3,42 @@ import { Counter, Gauge, Histogram, linearBuckets, type Registry } from 'prom-cl
 const buckets = Array.from({ length: 15 }, (_, i) => 0.001 * 2 ** i);
 
 /** kube-proxy's metrics; names are upstream's. */
-export class ProxyMetrics {
-  readonly syncDuration: Histogram;
-  readonly syncTimestamp: Gauge;
-  readonly syncFailures: Counter;
-  readonly serviceChanges: Counter;
-  readonly endpointChanges: Counter;
-  readonly networkProgrammingDuration: Histogram;
-
-  constructor(registry: Registry) {
-    const registers = [registry];
-    this.syncDuration = new Histogram({
+export function newProxyMetrics(registry: Registry) {
+  const registers = [registry];
+  return {
+    syncDuration: new Histogram({
       name: 'kubeproxy_sync_proxy_rules_duration_seconds',
       help: 'Duration of a proxy rules sync, in seconds.',
       buckets,
       registers,
-    });
-    this.syncTimestamp = new Gauge({
+    }),
+    syncTimestamp: new Gauge({
       name: 'kubeproxy_sync_proxy_rules_last_timestamp_seconds',
       help: 'Unix time of the last proxy rules sync.',
       registers,
-    });
-    this.syncFailures = new Counter({
+    }),
+    syncFailures: new Counter({
       name: 'kubeproxy_sync_proxy_rules_nftables_sync_failures_total',
       help: 'Number of failed proxy rules syncs.',
       registers,
-    });
-    this.serviceChanges = new Counter({
+    }),
+    serviceChanges: new Counter({
       name: 'kubeproxy_sync_proxy_rules_service_changes_total',
       help: 'Number of Service changes.',
       registers,
-    });
-    this.endpointChanges = new Counter({
+    }),
+    endpointChanges: new Counter({
       name: 'kubeproxy_sync_proxy_rules_endpoint_changes_total',
       help: 'Number of EndpointSlice changes.',
       registers,
-    });
-    this.networkProgrammingDuration = new Histogram({
+    }),
+    networkProgrammingDuration: new Histogram({
       name: 'kubeproxy_network_programming_duration_seconds',
       help: 'Time from a pod or Service change until this node applied it, in seconds.',
       buckets: [0.25, 0.5, ...linearBuckets(1, 1, 59), ...linearBuckets(60, 5, 12), ...linearBuckets(120, 30, 7)],
       registers,
-    });
-  }
+    }),
+  };
 }
+
+export type ProxyMetrics = Readonly<ReturnType<typeof newProxyMetrics>>;

@@ -16,7 +16,7 @@ import { enableStrictARP, Ipvs } from './ipvs/ipvs.ts';
 import { IpvsProxier, type IpvsOptions } from './ipvs/ipvs-proxier.ts';
 import { KernelProxier, type KernelRules } from './kernel-proxier.ts';
 import { removeOtherModes } from './kernel-state.ts';
-import { ProxyMetrics } from './metrics.ts';
+import { newProxyMetrics } from './metrics.ts';
 import { detectMode, policyObstacle, warnWithoutIPv6 } from './mode-detection.ts';
 import { defaultNodePortAddresses, wildcardFamiliesOf, type NodePortAddresses } from './node-addresses.ts';
 import { PolicyEnforcer } from './network-policy/policy-enforcer.ts';
@@ -100,7 +100,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
   const api = { ...options.api, clock, userAgent: 'kube-proxy' };
   const { registry, client, informers } = connectComponent(cleanup, api, environment);
   const recorder = cleanup.use(new EventRecorder({ client, component: 'kube-proxy', host: nodeName, logger, clock }));
-  const metrics = new ProxyMetrics(registry);
+  const metrics = newProxyMetrics(registry);
   const proxyHealth = new ProxyHealth({ clock, syncPeriodMs });
   const warnings = new ServiceWarnings({ services: proxiedServices(informers), recorder, logger });
   const onRejected = (service: string, error: unknown): void => warnings.fail(service, 'FailedToSyncRules', error);

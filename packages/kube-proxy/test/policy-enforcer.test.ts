@@ -10,7 +10,7 @@ import { Registry } from 'prom-client';
 import t, { containing, type Test } from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start } from '../src/index.ts';
-import { ProxyMetrics } from '../src/metrics.ts';
+import { newProxyMetrics } from '../src/metrics.ts';
 import { PolicyEnforcer } from '../src/network-policy/policy-enforcer.ts';
 import { ProxyHealth } from '../src/proxy-health.ts';
 import { BRIDGE, NODE, pod, podCIDRs, policy } from './policy-fixtures.ts';
@@ -52,7 +52,7 @@ async function setUp(t: Test) {
     },
     recorder: { event: (object, event) => void events.push({ name: object.metadata.name, ...event }) },
     status: health.track(),
-    metrics: new ProxyMetrics(new Registry()),
+    metrics: newProxyMetrics(new Registry()),
     clock,
     logger,
   });

@@ -1,6 +1,6 @@
 /** The kubelet's flags for cgroups and reserved resources. */
 import { cpus, totalmem } from 'node:os';
-import { parseQuantity, QuantityError, type Quantity } from '@naru/api';
+import { parseQuantity, tryParseQuantity, type Quantity } from '@naru/api';
 import { invalidArgument, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { readOrEmpty } from '@naru/node';
 import { reservableResources, type Reserved } from './plan/node-allocatable.ts';
@@ -55,21 +55,12 @@ export const cgroupFlags = {
 
 type Values = FlagValues<typeof cgroupFlags>;
 
-function parseAmount(text: string): Quantity | undefined {
-  try {
-    return parseQuantity(text);
-  } catch (error) {
-    if (error instanceof QuantityError) return undefined;
-    throw error;
-  }
-}
-
 function parseReserved(values: Values): Reserved {
   const total = new Map<string, Quantity>();
   for (const flag of ['system-reserved', 'kube-reserved'] as const) {
     const entries = (values[flag] ?? []).filter(Boolean).map((each) => {
       const [, name = '', text = ''] = /^\s*([^=\s]+)\s*=\s*(\S+)\s*$/u.exec(each) ?? [];
-      const amount = parseAmount(text);
+      const amount = tryParseQuantity(text);
       if (!(reservableResources as readonly string[]).includes(name) || amount === undefined)
         throw invalidArgument(
           flag,

@@ -17,7 +17,7 @@ import type { DownwardFacts } from './plan/downward-api.ts';
 import { expandCommand, makeEnvironment } from './plan/environment.ts';
 import { podNames } from './plan/pod-network.ts';
 import { specOf } from './plan/pod-spec.ts';
-import { subPathOf } from './pod/container-mounts.ts';
+import { isProjection, subPathOf } from './pod/container-mounts.ts';
 import { readEnvironmentObjects } from './pod/environment-objects.ts';
 import { Prober, probeUserAgent, resolvePort } from './probe/prober.ts';
 import { writeAtomically } from './volume/atomic-writer.ts';
@@ -50,9 +50,6 @@ interface ExternalContainerOptions {
   /** Gets each token for the API server before it is written to a volume. */
   readonly onToken: (token: string) => void;
 }
-
-const isProjected = ({ configMap, secret, downwardAPI, projected }: Volume): boolean =>
-  (configMap ?? secret ?? downwardAPI ?? projected) !== undefined;
 
 /** Gives a process that another program starts what the kubelet gives a container of a running pod, and probes it. */
 export class ExternalContainer implements AsyncDisposable {
@@ -127,8 +124,8 @@ export class ExternalContainer implements AsyncDisposable {
         volume,
         source: posix.join(volume.name, subPath),
         mountPath: posix.resolve('/', mount.mountPath),
-        isProjected: isProjected(volume),
-        isReadOnly: isProjected(volume) || mount.readOnly === true,
+        isProjected: isProjection(volume),
+        isReadOnly: isProjection(volume) || mount.readOnly === true,
       };
     });
     return {
@@ -151,7 +148,7 @@ export class ExternalContainer implements AsyncDisposable {
       container.volumeMounts?.some((each) => each.name === name) === true;
     const results = await Promise.allSettled(
       (specOf(pod).volumes ?? [])
-        .filter((each) => isProjected(each) && isMounted(each))
+        .filter((each) => isProjection(each) && isMounted(each))
         .map(async (volume) => {
           const payload = await this.#files.payloadOf(facts, volume);
           const path = join(directory, volume.name);

@@ -1,14 +1,13 @@
 /** The kubelet with `--hollow-nodes`. */
 import { NODE_DOWN_ANNOTATION, nodes, type GroupedNode, type Node, type Stored } from '@naru/api';
 import {
-  collectProcessMetrics,
   DynamicTls,
   HealthServer,
+  newProcessRegistry,
   RestClientMetrics,
   type Component,
   type Environment,
 } from '@naru/component';
-import { Registry } from 'prom-client';
 import { followCredentials } from './certificate/kubeconfig-access.ts';
 import { HollowKubelets } from './hollow-kubelets.ts';
 import { HollowNodes } from './hollow-nodes.ts';
@@ -29,8 +28,7 @@ export async function startHollowNodes(
   const background = { ...environment, signal };
   const [tls, clientCA] = [options.tls, options.clientCA].map((each) => each && DynamicTls.of(each));
   for (const each of [tls, clientCA]) void each?.follow(background, signal);
-  const registry = new Registry();
-  collectProcessMetrics(registry);
+  const registry = newProcessRegistry();
   const api = {
     ...('kubeconfig' in access ? await followCredentials(access, options.server.certDir, background) : access),
     metrics: new RestClientMetrics(registry),

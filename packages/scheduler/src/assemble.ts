@@ -8,7 +8,7 @@ import { EXTENDER, Extenders } from './extender/extenders.ts';
 import { HttpExtender } from './extender/http-extender.ts';
 import { eventKinds } from './framework/cluster-event.ts';
 import { Framework } from './framework/framework.ts';
-import { SchedulerMetrics } from './metrics.ts';
+import { newSchedulerMetrics } from './metrics.ts';
 import { Nominator } from './nominator.ts';
 import { SchedulingQueue } from './queue/scheduling-queue.ts';
 import { Scheduler } from './scheduler.ts';
@@ -61,7 +61,7 @@ export function assemble(parts: Parts, cleanup: AsyncDisposableStack): Assembly 
       onIncoming: (queue, event) => metrics.queueIncomingPods.inc({ queue, event }),
     }),
   );
-  const metrics = new SchedulerMetrics(registry, {
+  const metrics = newSchedulerMetrics(registry, {
     queueCounts: () => queue.counts,
     cacheSizes: () => ({
       nodes: state.cache.nodes.length,

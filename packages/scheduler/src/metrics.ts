@@ -7,89 +7,80 @@ const attemptBuckets = [
 ];
 
 /** The scheduler's metrics; names and labels are upstream's. */
-export class SchedulerMetrics {
-  readonly scheduleAttempts: Counter<'result' | 'profile'>;
-  readonly attemptDuration: Histogram<'result' | 'profile'>;
-  readonly algorithmDuration: Histogram;
-  readonly sliDuration: Histogram<'attempts'>;
-  readonly podAttempts: Histogram;
-  readonly preemptionAttempts: Counter;
-  readonly preemptionVictims: Histogram;
-  readonly queueIncomingPods: Counter<'queue' | 'event'>;
-  readonly pendingPods: Gauge<'queue'>;
-  readonly cacheSize: Gauge<'type'>;
-
-  constructor(
-    registry: Registry,
-    sources: {
-      readonly queueCounts: () => QueueCounts;
-      readonly cacheSizes: () => Readonly<Record<'nodes' | 'pods' | 'assumed_pods', number>>;
-    },
-  ) {
-    const registers = [registry];
-    this.scheduleAttempts = new Counter({
+export function newSchedulerMetrics(
+  registry: Registry,
+  sources: {
+    readonly queueCounts: () => QueueCounts;
+    readonly cacheSizes: () => Readonly<Record<'nodes' | 'pods' | 'assumed_pods', number>>;
+  },
+) {
+  const registers = [registry];
+  registerGauge(
+    registry,
+    { name: 'scheduler_pending_pods', help: 'Number of pending pods, by queue.', label: 'queue' },
+    sources.queueCounts,
+  );
+  registerGauge(
+    registry,
+    { name: 'scheduler_cache_size', help: 'Nodes, pods and assumed pods in the cache.', label: 'type' },
+    sources.cacheSizes,
+  );
+  return {
+    scheduleAttempts: new Counter({
       name: 'scheduler_schedule_attempts_total',
       help: 'Number of scheduling attempts, by result: scheduled, unschedulable, or error for an internal problem.',
       labelNames: ['result', 'profile'],
       registers,
-    });
-    this.attemptDuration = new Histogram({
+    }),
+    attemptDuration: new Histogram({
       name: 'scheduler_scheduling_attempt_duration_seconds',
       help: 'Latency of a scheduling attempt in seconds, from dequeuing the pod to binding or rejecting it.',
       labelNames: ['result', 'profile'],
       buckets: attemptBuckets,
       registers,
-    });
-    this.algorithmDuration = new Histogram({
+    }),
+    algorithmDuration: new Histogram({
       name: 'scheduler_scheduling_algorithm_duration_seconds',
       help: 'Latency of the scheduling algorithm in seconds.',
       buckets: attemptBuckets,
       registers,
-    });
-    this.sliDuration = new Histogram({
+    }),
+    sliDuration: new Histogram({
       name: 'scheduler_pod_scheduling_sli_duration_seconds',
       help: 'End-to-end scheduling latency in seconds, from first queuing a pod to binding it.',
       labelNames: ['attempts'],
       buckets: exponentialBuckets(0.01, 2, 20),
       registers,
-    });
-    this.podAttempts = new Histogram({
+    }),
+    podAttempts: new Histogram({
       name: 'scheduler_pod_scheduling_attempts',
       help: 'Number of attempts until a pod was scheduled.',
       buckets: [1, 2, 4, 8, 16],
       registers,
-    });
-    this.preemptionAttempts = new Counter({
+    }),
+    preemptionAttempts: new Counter({
       name: 'scheduler_preemption_attempts_total',
       help: 'Total preemption attempts in the cluster till now.',
       registers,
-    });
-    this.preemptionVictims = new Histogram({
+    }),
+    preemptionVictims: new Histogram({
       name: 'scheduler_preemption_victims',
       help: 'Number of selected preemption victims.',
       buckets: [1, 2, 4, 8, 16, 32, 64],
       registers,
-    });
-    this.queueIncomingPods = new Counter({
+    }),
+    queueIncomingPods: new Counter({
       name: 'scheduler_queue_incoming_pods_total',
       help: 'Pods added to the queues, by queue and event.',
       labelNames: ['queue', 'event'],
       registers,
-    });
-    this.pendingPods = newGauge(
-      registry,
-      { name: 'scheduler_pending_pods', help: 'Number of pending pods, by queue.', label: 'queue' },
-      sources.queueCounts,
-    );
-    this.cacheSize = newGauge(
-      registry,
-      { name: 'scheduler_cache_size', help: 'Nodes, pods and assumed pods in the cache.', label: 'type' },
-      sources.cacheSizes,
-    );
-  }
+    }),
+  };
 }
 
-function newGauge<L extends string>(
+export type SchedulerMetrics = Readonly<ReturnType<typeof newSchedulerMetrics>>;
+
+function registerGauge<L extends string>(
   registry: Registry,
   options: { readonly name: string; readonly help: string; readonly label: L },
   collect: () => Readonly<Record<string, number>>,

@@ -1,5 +1,4 @@
 import { hostname } from 'node:os';
-import { Registry } from 'prom-client';
 import {
   EventRecorder,
   LeaderElector,
@@ -14,8 +13,8 @@ import {
 } from '@naru/client';
 import {
   checkpointMetrics,
-  collectProcessMetrics,
   HealthServer,
+  newProcessRegistry,
   RestClientMetrics,
   Suspender,
   type Component,
@@ -49,8 +48,7 @@ export async function start(options: SchedulerOptions, environment: Environment)
   const { clock, random, uuid, logger } = environment;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const registry = new Registry();
-  collectProcessMetrics(registry);
+  const registry = newProcessRegistry();
   const api = { ...options.api, clock, userAgent: 'kube-scheduler', metrics: new RestClientMetrics(registry) };
   const client = cleanup.use(new RestClient({ ...api, connections: CONNECTIONS }));
   const leaseClient = cleanup.use(newLeaderElectionClient(api, config.leaderElection));

@@ -1,5 +1,5 @@
 /** Parses bootstrap tokens and plans the signatures of the `cluster-info` ConfigMap. */
-import { parseTime, secretTypes, type ConfigMap, type Secret } from '@naru/api';
+import { equalJson, parseTime, secretTypes, type ConfigMap, type Secret } from '@naru/api';
 
 const TOKEN_NAMESPACE = 'kube-system';
 const TOKEN_PREFIX = 'bootstrap-token-';
@@ -47,6 +47,5 @@ export function planSignatures(
   for (const token of tokens)
     if (token.signs && token.secret !== '' && !(token.expirationMs <= nowMs))
       wanted[SIGNATURE_PREFIX + token.id] = sign(content, token);
-  const names = new Set([...Object.keys(data), ...Object.keys(wanted)]);
-  return [...names].every((name) => data[name] === wanted[name]) ? undefined : { ...configMap, data: wanted };
+  return equalJson(data, wanted) ? undefined : { ...configMap, data: wanted };
 }

@@ -8,7 +8,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { Controller, isUnserved, type EventRecorder, type ReconcileResult } from '@naru/client';
-import { realTime } from '@naru/component';
+import { realTime, waitAtMost } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { AbsentOwners } from './absent-owners.ts';
 import { DependencyWatcher, hasBuiltInName, SYNC_TIMEOUT_MS } from './dependency-watcher.ts';
@@ -98,10 +98,7 @@ export class GarbageCollector implements ControlLoop {
     while (!signal.aborted) {
       try {
         await this.#watcher.start(signal);
-        const synced = this.#watcher.synced(signal);
-        const late = Promise.withResolvers<void>();
-        const cancel = realTime(clock).after(SYNC_TIMEOUT_MS, () => late.resolve());
-        await Promise.race([synced, late.promise]).finally(cancel);
+        await waitAtMost(realTime(clock), SYNC_TIMEOUT_MS, this.#watcher.synced(signal));
         this.#attemptToDelete.start(signal);
         this.#attemptToOrphan.start(signal);
         return;

@@ -9,7 +9,7 @@ import {
   type ReplicationController,
   type Resource,
 } from '@naru/api';
-import type { ReplicaOwnerView, ReplicaSetStatus } from './plan.ts';
+import type { ReplicaOwnerView } from './plan.ts';
 
 /** Adapts ReplicaSets and ReplicationControllers to a single controller implementation. */
 export interface ReplicaKind<T extends KubeObject> {
@@ -19,7 +19,6 @@ export interface ReplicaKind<T extends KubeObject> {
   /** Whether the kind's status has `terminatingReplicas`. */
   readonly countsTerminating: boolean;
   view(object: T): ReplicaOwnerView;
-  withStatus(object: T, status: Partial<ReplicaSetStatus>): T;
 }
 
 const emptyTemplate = {};
@@ -36,7 +35,6 @@ export const replicaSetKind: ReplicaKind<ReplicaSet> = {
     generation: metadata.generation ?? 0,
     status: status ?? {},
   }),
-  withStatus: (object, status) => ({ ...object, status: { replicas: 0, ...status } }),
 };
 
 export const replicationControllerKind: ReplicaKind<ReplicationController> = {
@@ -52,5 +50,4 @@ export const replicationControllerKind: ReplicaKind<ReplicationController> = {
     generation: metadata.generation ?? 0,
     status: status ?? {},
   }),
-  withStatus: (object, status) => ({ ...object, status: { replicas: 0, ...status } }),
 };

@@ -114,8 +114,8 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     const availableInMs = availabilityRequeueMs(view, active, nowMs);
     if (availableInMs !== undefined) this.queue.addAfter(key, availableInMs);
     const status = planStatus(view, { active, terminating }, failure, { ms: nowMs, time: formatTime(nowMs) });
-    if (status !== view.status)
-      await updateStatus(this.context.client, this.#kind.resource, this.#kind.withStatus(owner, status), signal);
+    const updated = { ...owner, status: { replicas: 0, ...status } };
+    if (status !== view.status) await updateStatus(this.context.client, this.#kind.resource, updated, signal);
     if (failure !== undefined) throw failure.error;
   }
 

@@ -1,10 +1,15 @@
-import { builtInResources, deviceClasses, quotaEvaluator, type KubeObject, type Resource } from '@naru/api';
+import {
+  builtInResources,
+  deviceClasses,
+  quotaEvaluator,
+  type GroupResource,
+  type KubeObject,
+  type Resource,
+} from '@naru/api';
 import { SharedInformer, type Informer } from '@naru/client';
 import { realTime } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
-
-type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
 /** How long a worker waits for an informer. Without a limit, resources that cannot be listed could occupy all workers. */
 export const SYNC_TIMEOUT_MS = 10_000;

@@ -11,10 +11,10 @@ import {
   resourceQuotas,
   splitKey,
   type DeviceClass,
+  type GroupResource,
   type KubeObject,
   type Quantity,
   type RelatedObjects,
-  type Resource,
   type ResourceClaim,
 } from '@naru/api';
 import type { ReconcileResult } from '@naru/client';
@@ -23,8 +23,6 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { updateStatus } from '../writes.ts';
 import { CountedObjects } from './counted-objects.ts';
 import { countedKinds, lowers, planStatus } from './plan.ts';
-
-type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
 /** Delay before recounting after usage decreased, in case the caches missed a newly created object. */
 const RECOUNT_MS = 3000;

@@ -1,8 +1,9 @@
-import { formatTime, ipAddresses, isNotFound, serviceCIDRs, setCondition, type ServiceCIDR } from '@naru/api';
-import type { ReconcileResult } from '@naru/client';
+import { formatTime, ipAddresses, serviceCIDRs, setCondition, type ServiceCIDR } from '@naru/api';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { withFinalizer, withoutFinalizer } from '../storage-protection/plan.ts';
+import { updateStatus } from '../writes.ts';
 import { FINALIZER, planServiceCidr } from './plan.ts';
 
 /** Sets the Ready condition of ServiceCIDRs, and blocks the deletion of those whose IPs are still in use. */
@@ -34,32 +35,27 @@ export class ServiceCidrsController extends KeyedLoop {
     const object = this.#cidrs.get('', name);
     if (object === undefined) return {};
     const plan = planServiceCidr(object, this.#cidrs.list(), this.#addresses.list(), clock.now());
-    try {
-      switch (plan.type) {
-        case 'none':
-          return {};
-        case 'wait':
-          return { requeueAfterMs: plan.ms };
-        case 'add-finalizer':
-          await client.update(serviceCIDRs, withFinalizer(object, FINALIZER), { signal });
-          return {};
-        case 'remove-finalizer':
-          await client.update(serviceCIDRs, withoutFinalizer(object, FINALIZER), { signal });
-          return {};
-        case 'set-condition': {
-          const now = formatTime(clock.now());
-          const condition = { ...plan.condition, lastTransitionTime: now };
-          const conditions = [...setCondition(object.status?.conditions, condition, now)];
-          const changed = { ...object, status: { ...object.status, conditions } } as ServiceCIDR;
-          await client.update(serviceCIDRs, changed, { subresource: 'status', signal });
-          return {};
-        }
-        default:
-          return plan satisfies never;
+    switch (plan.type) {
+      case 'none':
+        return {};
+      case 'wait':
+        return { requeueAfterMs: plan.ms };
+      case 'add-finalizer':
+        await unlessGone(client.update(serviceCIDRs, withFinalizer(object, FINALIZER), { signal }));
+        return {};
+      case 'remove-finalizer':
+        await unlessGone(client.update(serviceCIDRs, withoutFinalizer(object, FINALIZER), { signal }));
+        return {};
+      case 'set-condition': {
+        const now = formatTime(clock.now());
+        const condition = { ...plan.condition, lastTransitionTime: now };
+        const conditions = [...setCondition(object.status?.conditions, condition, now)];
+        const changed = { ...object, status: { ...object.status, conditions } } as ServiceCIDR;
+        await updateStatus(client, serviceCIDRs, changed, signal);
+        return {};
       }
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-      return {};
+      default:
+        return plan satisfies never;
     }
   }
 }

@@ -1,5 +1,5 @@
-import { isNotFound, jobs, keyOf, splitKey, type Job } from '@naru/api';
-import type { ReconcileResult } from '@naru/client';
+import { jobs, keyOf, splitKey, type Job } from '@naru/api';
+import { unlessGone, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { ttlLeftMs } from './plan.ts';
@@ -23,17 +23,13 @@ export class TtlAfterFinishedController extends KeyedLoop {
     const leftMs = cached === undefined ? undefined : ttlLeftMs(cached, clock.now());
     if (leftMs === undefined) return {};
     if (leftMs > 0) return { requeueAfterMs: leftMs };
-    try {
-      // Recheck against the live object, since the TTL may have been changed.
-      const live = await client.get(jobs, name, { namespace, signal });
-      const left = ttlLeftMs(live, clock.now());
-      if (left === undefined) return {};
-      if (left > 0) return { requeueAfterMs: left };
-      const preconditions = { uid: live.metadata.uid };
-      await client.delete(jobs, name, { namespace, signal, body: { propagationPolicy: 'Foreground', preconditions } });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    // Recheck against the live object, since the TTL may have been changed.
+    const live = await unlessGone(client.get(jobs, name, { namespace, signal }));
+    const left = live && ttlLeftMs(live, clock.now());
+    if (live === undefined || left === undefined) return {};
+    if (left > 0) return { requeueAfterMs: left };
+    const body = { propagationPolicy: 'Foreground', preconditions: { uid: live.metadata.uid } };
+    await unlessGone(client.delete(jobs, name, { namespace, signal, body }));
     return {};
   }
 }

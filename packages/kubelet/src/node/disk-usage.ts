@@ -1,4 +1,4 @@
-import type { Clock } from '@naru/component';
+import { waitAtMost, type Clock } from '@naru/component';
 import { runProgram, type ProgramError } from '@naru/node';
 import type { DiskUnit } from '../plan/local-storage.ts';
 import type { DiskUse } from '../runtime-service.ts';
@@ -79,10 +79,7 @@ export class DiskUsageScanner {
         this.#scan = undefined;
         this.#nextScanAt = clock.monotonic() + REST_FACTOR * (clock.monotonic() - startedAt);
       });
-    const waited = Promise.withResolvers<void>();
-    const cancel = clock.after(WAIT_MS, waited.resolve);
-    await Promise.race([this.#scan, waited.promise]);
-    cancel();
+    await waitAtMost(clock, WAIT_MS, this.#scan);
     return this.#results;
   }
 

@@ -1,4 +1,4 @@
-import { isMirrorPod, mirrorAnnotation, type Pod, type Stored } from '@naru/api';
+import { isMirrorPod, keyOf, mirrorAnnotation, type Pod, type Stored } from '@naru/api';
 import { messageOf, type Clock } from '@naru/component';
 import { hasCriticalPriority } from '../plan/eviction.ts';
 import { gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
@@ -52,7 +52,6 @@ interface StoppingPod {
   readonly runtime: RuntimePod;
 }
 
-const keyOf = ({ metadata }: Stored<Pod>): string => `${metadata.namespace}/${metadata.name}`;
 const runs = ({ runtime }: StoppingPod): boolean => runtime.containers.some(isRunning);
 
 /**

@@ -1,4 +1,4 @@
-import { messageOf, type Clock, type Logger } from '@naru/component';
+import { messageOf, waitAtMost, type Clock, type Logger } from '@naru/component';
 import { hasCriticalPriority } from '../plan/eviction.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
 
@@ -109,9 +109,7 @@ export class ShutdownManager {
     for (const pod of pods) pod.fail(failure, Math.floor(graceMs / 1000));
     while (pods.some(({ isActive }) => isActive) && clock.monotonic() < deadline)
       await clock.sleep(ENDED_POLL_MS, { signal });
-    const late = Promise.withResolvers<void>();
-    const cancel = clock.after(Math.max(0, deadline - clock.monotonic()), late.resolve);
-    await Promise.race([late.promise, Promise.all(pods.map(async (pod) => await pod.reported()))]);
-    cancel();
+    const reported = Promise.all(pods.map(async (pod) => await pod.reported()));
+    await waitAtMost(clock, Math.max(0, deadline - clock.monotonic()), reported);
   }
 }

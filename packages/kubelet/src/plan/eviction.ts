@@ -1,5 +1,5 @@
 /** Node-pressure eviction: thresholds, and the ranking of pods (pkg/kubelet/eviction). */
-import { canonicalQuantity, parseQuantity, podRequests, type Pod } from '@naru/api';
+import { canonicalQuantity, parseQuantity, podRequests, tryParseQuantity, type Pod } from '@naru/api';
 import type { DiskUnit } from './local-storage.ts';
 import { isStaticPod } from './static-pod.ts';
 import type { PodUsage } from './usage.ts';
@@ -70,11 +70,8 @@ export function parseThresholds(
 }
 
 function isQuantity(text: string): boolean {
-  try {
-    return parseQuantity(text).sign >= 0;
-  } catch {
-    return false;
-  }
+  const quantity = tryParseQuantity(text);
+  return quantity !== undefined && quantity.sign >= 0;
 }
 
 /** A threshold as an absolute amount; a percentage is relative to the capacity. */

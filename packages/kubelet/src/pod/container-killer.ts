@@ -1,7 +1,7 @@
-import { allContainers, isSidecar, type Container, type Pod, type Stored } from '@naru/api';
+import { isSidecar, type Container, type Pod, type Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { unlessAborted } from '../abort.ts';
-import { gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
+import { findContainer, gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
 import { isRunning, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { ContainerStatus, RuntimeService } from '../runtime-service.ts';
 import { GracePeriod } from './grace-period.ts';
@@ -111,7 +111,7 @@ export class ContainerKiller {
     const { pod, status, message, graceSeconds, podIP } = request;
     const { recorder, runtime } = this.#options;
     const { name } = status.metadata;
-    const container = allContainers(pod.spec).find((each) => each.name === name);
+    const container = findContainer(pod, name);
     containerEvents(recorder, pod, name)({ type: 'Normal', reason: 'Killing', message });
     if (container !== undefined && graceSeconds > 0)
       await grace.wait(unlessAborted(this.#preStop(pod, container, { status, graceSeconds, podIP, signal }), signal));
@@ -133,7 +133,7 @@ export class ContainerKiller {
 
   /** The grace period for a kill: the failed liveness or startup probe's own, if it has one, or else the pod's. */
   probeGraceSeconds(pod: Stored<Pod>, name: string, reason: string): number {
-    const container = allContainers(pod.spec).find((each) => each.name === name);
+    const container = findContainer(pod, name);
     const probe =
       reason === 'LivenessProbe'
         ? container?.livenessProbe

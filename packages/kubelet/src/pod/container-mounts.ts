@@ -55,7 +55,7 @@ export async function mountsOf(container: Container, sources: MountSources): Pro
 }
 
 /** Whether the kubelet writes the volume's files from API objects. */
-const isProjection = ({ configMap, secret, downwardAPI, projected }: Volume): boolean =>
+export const isProjection = ({ configMap, secret, downwardAPI, projected }: Volume): boolean =>
   (configMap ?? secret ?? downwardAPI ?? projected) !== undefined;
 
 /** The names of the volumes that are always read-only, regardless of a mount's `readOnly`. */

@@ -1,5 +1,5 @@
 import type { Pod } from '@naru/api';
-import type { EventRecorder } from '@naru/client';
+import type { EventNote, EventRecorder } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { StartError } from '../errors.ts';
 import { isEphemeral, isInitContainer } from '../plan/pod-spec.ts';
@@ -7,11 +7,7 @@ import { isEphemeral, isInitContainer } from '../plan/pod-spec.ts';
 export type PodRecorder = Pick<EventRecorder, 'event'>;
 
 /** Records an event about one pod or container. */
-export type EmitEvent = (event: {
-  readonly type: 'Normal' | 'Warning';
-  readonly reason: string;
-  readonly message: string;
-}) => void;
+export type EmitEvent = (event: EventNote) => void;
 
 /** Returns a function that records events with the container's field path, such as `spec.containers{name}`. */
 export function containerEvents(recorder: PodRecorder, pod: Pod, name: string): EmitEvent {

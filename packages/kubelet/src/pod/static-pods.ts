@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { isMirrorPod, mirrorAnnotation, namespaceOf, pods, type Node, type Pod, type Stored } from '@naru/api';
+import { isMirrorPod, keyOf, mirrorAnnotation, namespaceOf, pods, type Node, type Pod, type Stored } from '@naru/api';
 import { unlessGone, type Client, type Informer } from '@naru/client';
 import { messageOf, type Clock, type Logger } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
@@ -28,7 +28,6 @@ interface StaticPodsOptions {
   readonly signal: AbortSignal;
 }
 
-const keyOf = ({ metadata }: Stored<Pod>): string => `${metadata.namespace}/${metadata.name}`;
 const uidOf = ({ metadata }: Stored<Pod>): string => metadata.uid;
 
 /** Runs static pods, whether or not the API server is reachable, and maintains their mirror pods. */

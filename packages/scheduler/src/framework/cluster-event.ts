@@ -35,7 +35,8 @@ export type StorageEventKind =
 
 export type EventKind = ClusterEvent['kind'];
 
-export const eventKinds: readonly EventKind[] = [
+/** The changes to nodes, to assigned pods and to the pending pod itself. */
+export const topologyEventKinds: readonly EventKind[] = [
   'AssignedPodAdd',
   'AssignedPodUpdate',
   'AssignedPodDelete',
@@ -43,6 +44,10 @@ export const eventKinds: readonly EventKind[] = [
   'NodeUpdate',
   'NodeDelete',
   'PodUpdate',
+];
+
+export const eventKinds: readonly EventKind[] = [
+  ...topologyEventKinds,
   'NamespaceUpdate',
   'PersistentVolumeClaimChange',
   'PersistentVolumeChange',

@@ -1,4 +1,5 @@
 import { equalJson } from '@naru/api';
+import { topologyEventKinds } from '../framework/cluster-event.ts';
 import type { NodeInfo } from '../framework/node-info.ts';
 import {
   MAX_NODE_SCORE,
@@ -205,18 +206,7 @@ const mayBecomeSchedulable: QueueingHint = (pod, event) => {
 export function interPodAffinity(options = defaultOptions): Plugin<FilterState, TopologyCounts> {
   return {
     name: 'InterPodAffinity',
-    events: (
-      [
-        'AssignedPodAdd',
-        'AssignedPodUpdate',
-        'AssignedPodDelete',
-        'NodeAdd',
-        'NodeUpdate',
-        'NodeDelete',
-        'NamespaceUpdate',
-        'PodUpdate',
-      ] as const
-    ).map((kind) => ({ kind, hint: mayBecomeSchedulable })),
+    events: [...topologyEventKinds, 'NamespaceUpdate' as const].map((kind) => ({ kind, hint: mayBecomeSchedulable })),
     preFilter(pod, snapshot) {
       const state = filterState(pod, snapshot);
       const silent =

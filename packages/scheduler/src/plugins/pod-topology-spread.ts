@@ -1,5 +1,5 @@
 import { equalJson, findUntoleratedTaint, wellKnownLabels, type Pod } from '@naru/api';
-import { changesTolerations } from '../framework/cluster-event.ts';
+import { changesTolerations, topologyEventKinds } from '../framework/cluster-event.ts';
 import type { NodeInfo } from '../framework/node-info.ts';
 import {
   MAX_NODE_SCORE,
@@ -337,18 +337,9 @@ function invertScores(scores: number[], nodes: readonly NodeInfo[], { ignoredNod
 export function podTopologySpread(
   options: PodTopologySpreadOptions = { defaultingType: 'System', defaultConstraints: systemDefaultConstraints },
 ): Plugin<readonly HardConstraint[], ScoreState> {
-  const kinds = [
-    'AssignedPodAdd',
-    'AssignedPodUpdate',
-    'AssignedPodDelete',
-    'NodeAdd',
-    'NodeUpdate',
-    'NodeDelete',
-    'PodUpdate',
-  ] as const;
   return {
     name: 'PodTopologySpread',
-    events: kinds.map((kind) => ({ kind, hint: mayBecomeSchedulable })),
+    events: topologyEventKinds.map((kind) => ({ kind, hint: mayBecomeSchedulable })),
     preFilter(pod, snapshot) {
       const constraints = constraintsOf(pod, 'DoNotSchedule', options, snapshot);
       if (constraints.length === 0) return { kind: 'skip' };

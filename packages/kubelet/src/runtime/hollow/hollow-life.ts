@@ -3,7 +3,7 @@
  * second, and all others run until stopped. Pod annotations, which can be set in a template or on a running pod,
  * override this.
  */
-import { allContainers, isSidecar, parseGoDurationMs, parseQuantity, type Container, type Pod } from '@naru/api';
+import { allContainers, isSidecar, parseGoDurationMs, tryParseQuantity, type Container, type Pod } from '@naru/api';
 import { isInitContainer } from '../../plan/pod-spec.ts';
 
 export const hollowAnnotations = {
@@ -76,13 +76,8 @@ function parseExitRequest(text: string | undefined): ExitRequest | undefined {
 
 function quantityOf(pod: Pod, name: string): number | undefined {
   const text = pod.metadata.annotations?.[name];
-  if (text === undefined) return undefined;
-  try {
-    const amount = parseQuantity(text).toNumber();
-    return amount < 0 ? undefined : amount;
-  } catch {
-    return undefined;
-  }
+  const amount = text === undefined ? undefined : tryParseQuantity(text)?.toNumber();
+  return amount === undefined || amount < 0 ? undefined : amount;
 }
 
 /** A container's simulated usage. The default is tiny but not zero, since metrics consumers treat zero as missing. */

@@ -10,6 +10,7 @@ import {
 } from '@naru/api';
 import { Controller, unlessGone, type Client } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
+import { concurrencyLimit } from '../../concurrency-limit.ts';
 import type { CsiNodeInfo } from './csi-driver.ts';
 
 const NODE_ID_ANNOTATION = 'csi.volume.kubernetes.io/nodeid';
@@ -35,8 +36,9 @@ export class CsiNodeRecord {
   readonly #installed = new Map<string, CsiNodeInfo>();
   /** Creates the CSINode, and records the driver that a key names again. The empty key names none. */
   readonly #reinstaller: Controller;
+  /** Serializes writes, so that recording a driver again cannot undo its removal. */
+  readonly #inTurn = concurrencyLimit(1);
   #nodeUid: string | undefined;
-  #lastWrite: Promise<unknown> = Promise.resolve();
 
   constructor({ client, nodeName, clock, logger }: CsiNodeRecordOptions) {
     this.#client = client;
@@ -59,7 +61,7 @@ export class CsiNodeRecord {
     if (uid === this.#nodeUid) return;
     this.#nodeUid = uid;
     // An install in progress may have written to the previous Node.
-    void this.#lastWrite.then(() => {
+    void this.#inTurn(async () => {
       for (const name of ['', ...this.#installed.keys()]) this.#reinstaller.queue.add(name);
     });
   }
@@ -78,13 +80,6 @@ export class CsiNodeRecord {
       const node = await this.#updateNode(({ metadata }) => withNodeId(metadata, name, undefined));
       await this.#updateDrivers(node, (drivers) => drivers.filter((each) => each.name !== name));
     });
-  }
-
-  /** Serializes writes, so that recording a driver again cannot undo its removal. */
-  async #inTurn(write: () => Promise<void>): Promise<void> {
-    const done = this.#lastWrite.then(write);
-    this.#lastWrite = done.catch(() => {});
-    await done;
   }
 
   async #record(name: string, info: CsiNodeInfo): Promise<void> {
