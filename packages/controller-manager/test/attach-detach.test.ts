@@ -16,12 +16,8 @@ import {
 import { attachmentNameOf } from '@naru/node';
 import { settle } from '@naru/testkit';
 import { AttachDetachController } from '../src/attachdetach/attach-detach-controller.ts';
-import {
-  MAX_WAIT_FOR_UNMOUNT_MS,
-  isPodTerminated,
-  multiAttachMessage,
-  planAttachments,
-} from '../src/attachdetach/plan.ts';
+import { MAX_WAIT_FOR_UNMOUNT_MS, multiAttachMessage, planAttachments } from '../src/attachdetach/plan.ts';
+import { isPodTerminated } from '../src/pod/plan/pod-state.ts';
 import { Running } from './running.ts';
 
 const namespace = 'default';

@@ -23,7 +23,8 @@ import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
-import { isPodTerminated, multiAttachMessage, planAttachments } from './plan.ts';
+import { isPodTerminated } from '../pod/plan/pod-state.ts';
+import { multiAttachMessage, planAttachments } from './plan.ts';
 
 const BY_VOLUME = 'volume';
 const BY_NODE = 'node';

@@ -1,7 +1,6 @@
 /** Decides which nodes a volume is attached to and detached from (pkg/controller/volume/attachdetach). */
 import {
   isConditionTrue,
-  isTerminalPhase,
   wellKnownTaints,
   type Node,
   type PersistentVolume,
@@ -70,16 +69,6 @@ function untilDetached(facts: AttachmentFacts, attachment: Stored<VolumeAttachme
     if (isConditionTrue(node.status.conditions, 'Ready')) return Infinity;
   }
   return MAX_WAIT_FOR_UNMOUNT_MS - facts.unwantedMs(attachment);
-}
-
-/** Whether the pod has stopped running for good, so that its volumes can be detached. */
-export function isPodTerminated({ metadata, status }: Pod): boolean {
-  if (isTerminalPhase(status?.phase)) return true;
-  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status ?? {};
-  const runs = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses].some(
-    ({ state }) => state?.terminated === undefined && state?.waiting === undefined,
-  );
-  return metadata.deletionTimestamp !== undefined && !runs;
 }
 
 /** The Multi-Attach event message. It names only the blocking pods in the waiting pod's own namespace. */

@@ -5,11 +5,9 @@ import {
   zeroQuantity,
   parseQuantity,
   type Amounts,
-  type Resource,
+  type GroupResource,
   type ResourceQuota,
 } from '@naru/api';
-
-type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
 /** The kinds whose objects consume the resources that the quota limits. */
 export function countedKinds(quota: ResourceQuota): GroupResource[] {

@@ -1,12 +1,12 @@
 /** Protects PVs and PVCs from deletion while they are in use (pkg/controller/volume/{pvc,pv}protection). */
 import {
   claimReferencesOf,
-  isTerminalPhase,
   type KubeObject,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
 } from '@naru/api';
+import { isPodTerminated } from '../pod/plan/pod-state.ts';
 
 /** Add the finalizer to an object that lacks it, or remove it from a terminating object once that is unused. */
 type FinalizerStep = 'add' | 'remove-if-unused';
@@ -45,18 +45,10 @@ function volumesOf(pod: Pod, { metadata }: PersistentVolumeClaim) {
     .map(({ volume }) => volume);
 }
 
-/** Whether none of the pod's containers runs or will run again. */
-export function hasEnded({ metadata, status = {} }: Pod): boolean {
-  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
-  const containers = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
-  const isStopped = containers.every(({ state }) => (state?.terminated ?? state?.waiting) !== undefined);
-  return isTerminalPhase(status.phase) || (metadata.deletionTimestamp !== undefined && isStopped);
-}
-
 /** The PVC's `Unused` condition. Only a bound PVC has one. A pod uses the PVC from its creation until it ends. */
 export function unusedCondition(claim: PersistentVolumeClaim, pods: readonly Pod[]) {
   if (claim.status?.phase !== 'Bound' || claim.metadata.deletionTimestamp !== undefined) return undefined;
-  return pods.some((pod) => !hasEnded(pod) && volumesOf(pod, claim).length > 0)
+  return pods.some((pod) => !isPodTerminated(pod) && volumesOf(pod, claim).length > 0)
     ? { type: 'Unused', status: 'False', reason: 'PodUsingPVC', message: 'A pod is currently referencing this PVC' }
     : {
         type: 'Unused',

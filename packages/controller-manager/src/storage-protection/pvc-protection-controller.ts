@@ -14,16 +14,9 @@ import { getByKey, listAll, unlessGone } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
+import { isPodTerminated } from '../pod/plan/pod-state.ts';
 import { updateStatus } from '../writes.ts';
-import {
-  hasEnded,
-  isShutDown,
-  planFinalizer,
-  podUsesClaim,
-  unusedCondition,
-  withFinalizer,
-  withoutFinalizer,
-} from './plan.ts';
+import { isShutDown, planFinalizer, podUsesClaim, unusedCondition, withFinalizer, withoutFinalizer } from './plan.ts';
 
 /** Tracks which PVCs are in use: it maintains their `Unused` condition, and the finalizer that keeps a used PVC from being deleted. */
 export class PvcProtectionController extends KeyedLoop {
@@ -43,7 +36,7 @@ export class PvcProtectionController extends KeyedLoop {
       updated: (pod, old) => {
         // The pod was recreated under the same name, and the watch missed the deletion.
         if (pod.metadata.uid !== old.metadata.uid) podChanged(old);
-        if (isShutDown(pod) || hasEnded(pod) !== hasEnded(old)) podChanged(pod);
+        if (isShutDown(pod) || isPodTerminated(pod) !== isPodTerminated(old)) podChanged(pod);
       },
       deleted: podChanged,
     });

@@ -1,7 +1,8 @@
-import { chmodSync, closeSync, fstatSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs';
+import { chmodSync, closeSync, fstatSync, mkdirSync, readSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Container } from '@naru/api';
 import { LOG_LINE_BYTES_MAX, parseLogEntry } from '../log/cri-log.ts';
+import { tryOpen } from '../log/try-open.ts';
 import type { ContainerStatus, Mount } from '../runtime-service.ts';
 
 /** Upstream's size limits for a termination message, and for the log tail that is its fallback. */
@@ -45,12 +46,8 @@ export function readTerminationMessage(
 }
 
 function readEnd(path: string, bytesMax: number): string | undefined {
-  let fd: number;
-  try {
-    fd = openSync(path, 'r');
-  } catch {
-    return undefined;
-  }
+  const fd = tryOpen(path);
+  if (fd === undefined) return undefined;
   try {
     const { size } = fstatSync(fd);
     const buffer = Buffer.alloc(Math.min(size, bytesMax));

@@ -5,6 +5,14 @@ export function isPodTerminal(pod: Pod): boolean {
   return isTerminalPhase(pod.status?.phase);
 }
 
+/** Whether none of the pod's containers runs or will run again. */
+export function isPodTerminated({ metadata, status = {} }: Pod): boolean {
+  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
+  const containers = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
+  const isStopped = containers.every(({ state }) => (state?.terminated ?? state?.waiting) !== undefined);
+  return isTerminalPhase(status.phase) || (metadata.deletionTimestamp !== undefined && isStopped);
+}
+
 /** Whether the pod is neither terminal nor being deleted. */
 export function isPodActive(pod: Pod): boolean {
   return !isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined;

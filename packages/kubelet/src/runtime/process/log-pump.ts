@@ -16,6 +16,7 @@ import {
 import { dirname, join } from 'node:path';
 import type { Logger } from '@naru/component';
 import { encodeLogEntries, type LogStream } from '../../log/cri-log.ts';
+import { tryOpen } from '../../log/try-open.ts';
 
 /** The byte limit per call, so that a container with endless output cannot block the event loop. */
 const PUMP_BYTES_MAX = 128 * 1024;
@@ -257,13 +258,9 @@ function firstLineOf(path: string): Buffer {
 }
 
 function readChunk(path: string, offset: number): { readonly bytes: Buffer; readonly timeMs: number } | undefined {
-  let fd: number;
-  try {
-    fd = openSync(path, 'r');
-  } catch {
-    // The shim has not created this segment yet.
-    return undefined;
-  }
+  const fd = tryOpen(path);
+  // The shim has not created this segment yet.
+  if (fd === undefined) return undefined;
   try {
     const buffer = Buffer.allocUnsafe(READ_BYTES);
     const length = readSync(fd, buffer, 0, READ_BYTES, offset);

@@ -67,19 +67,17 @@ export class LoopbackNetwork implements PodNetwork {
 
   async tearDownPod(podSandboxId: string): Promise<void> {
     const ip = this.#bySandbox.get(podSandboxId);
-    if (ip === undefined) return;
-    rmSync(join(this.#dir, ip), { force: true });
-    this.#bySandbox.delete(podSandboxId);
-    this.#inUse.delete(ip);
+    if (ip !== undefined) this.#release(podSandboxId, ip);
   }
 
   /** Releases the IPs of all other sandboxes, which a crash may have leaked. */
   releaseAllBut(podSandboxIds: ReadonlySet<string>): void {
-    for (const [id, ip] of this.#bySandbox) {
-      if (podSandboxIds.has(id)) continue;
-      rmSync(join(this.#dir, ip), { force: true });
-      this.#bySandbox.delete(id);
-      this.#inUse.delete(ip);
-    }
+    for (const [id, ip] of this.#bySandbox) if (!podSandboxIds.has(id)) this.#release(id, ip);
+  }
+
+  #release(podSandboxId: string, ip: string): void {
+    rmSync(join(this.#dir, ip), { force: true });
+    this.#bySandbox.delete(podSandboxId);
+    this.#inUse.delete(ip);
   }
 }

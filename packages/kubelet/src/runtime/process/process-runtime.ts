@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, normalize } from 'node:path';
 import { messageOf, startTimeout, type Clock, type Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
+import { sendSignal } from '@naru/node/processes';
 import { RuntimeError } from '../../errors.ts';
 import {
   type Attachment,
@@ -389,17 +390,10 @@ async function run(
     };
     const stdout = collect(child.stdout);
     const stderr = collect(child.stderr);
-    const killGroup = (): void => {
-      try {
-        if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL');
-      } catch {
-        // The process group has already exited.
-      }
-    };
     const cancelTimeout =
       options.timeoutMs > 0
         ? startTimeout(options.timeoutMs, () => {
-            killGroup();
+            if (child.pid !== undefined) sendSignal(-child.pid, 'SIGKILL');
             child.stdout.destroy();
             child.stderr.destroy();
             reject(new RuntimeError('deadline-exceeded', `command timed out after ${options.timeoutMs / 1000}s`));
