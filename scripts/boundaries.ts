@@ -146,7 +146,6 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'errors.ts',
     'abort.ts',
     'operation-queue.ts',
-    'concurrency-limit.ts',
     'kubelet-metrics.ts',
     'runtime-service.ts',
     'plan',
@@ -171,6 +170,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 
 /** What packages offer beside their main entry. */
 const entries: ReadonlySet<string> = new Set([
+  '@naru/api/attempt',
   '@naru/api/go-duration',
   '@naru/api/image-reference',
   '@naru/api/rules',

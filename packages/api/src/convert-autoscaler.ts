@@ -2,6 +2,7 @@
  * Converts HorizontalPodAutoscalers between autoscaling/v1 and v2. v1 supports only a CPU utilization target, so the other v2
  * fields round-trip through annotations, with metrics in their v1 format.
  */
+import { attempt } from './attempt.ts';
 import type { UnstructuredObject } from './object.ts';
 import { isJsonObject, type JsonObject } from './json.ts';
 
@@ -141,11 +142,7 @@ export function autoscalerFromHub(stored: UnstructuredObject): UnstructuredObjec
 
 /** Parses a round-trip annotation. Returns undefined if it is missing or is not valid JSON. */
 function parsed(annotations: Readonly<Record<string, string>>, key: string): unknown {
-  try {
-    return JSON.parse(annotations[key] ?? '') as unknown;
-  } catch {
-    return undefined;
-  }
+  return attempt(() => JSON.parse(annotations[key] ?? '') as unknown);
 }
 
 /** Converts a v1 autoscaler to the storage version, v2. */

@@ -12,6 +12,7 @@ export * from './field-error.ts';
 export * from './field-selector.ts';
 export * from './field-validation.ts';
 export * from './fnv.ts';
+export * from './attempt.ts';
 export * from './get-or-insert.ts';
 export {
   DEFAULT_REGISTRY,

@@ -8,6 +8,7 @@ import {
   maskedCidr,
   parseCidr,
   parseIp,
+  succeeds,
   type Cidr,
   type IpAddress,
 } from '@naru/api';
@@ -57,15 +58,6 @@ class UrlValue {
     this.url = new URL(text, 'relative://');
   }
 }
-
-const succeeds = (make: () => unknown): boolean => {
-  try {
-    make();
-    return true;
-  } catch {
-    return false;
-  }
-};
 
 const rangesOf = (...texts: readonly string[]): readonly Cidr[] =>
   texts.map(parseCidr).filter((each) => each !== undefined);

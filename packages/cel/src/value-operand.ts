@@ -1,5 +1,5 @@
 /** Runtime values as operands of the cost model, and minimum costs for calls that upstream undercharges. */
-import { compilePattern } from '@naru/api';
+import { attempt, compilePattern } from '@naru/api';
 import { isPriced, type Operand, type OperandKind } from './cost-model.ts';
 
 type Container = readonly unknown[] | ReadonlySet<unknown> | ReadonlyMap<unknown, unknown> | object;
@@ -41,11 +41,7 @@ export class ValueOperand implements Operand {
     if (typeof value !== 'string') return 1;
     if (value.length > COMPILED_PATTERN_CHARACTERS_MAX)
       return value.includes('{') ? value.length * REPETITION_FACTOR : value.length;
-    try {
-      return Math.max(value.length, compilePattern(value).programSize() / 2);
-    } catch {
-      return value.length;
-    }
+    return attempt(() => Math.max(value.length, compilePattern(value).programSize() / 2)) ?? value.length;
   }
 }
 

@@ -1,4 +1,4 @@
-import { realTime, ServerList, startTimeout, type Clock, type Environment } from '@naru/component';
+import { realTime, resolves, ServerList, startTimeout, type Clock, type Environment } from '@naru/component';
 import { RestClient, type RestClientOptions, type Route, type ServerChoice } from './rest-client.ts';
 
 /** The pause between probes of the current server. */
@@ -113,10 +113,7 @@ class Failover implements ServerChoice {
         timeoutMs: PROBE_TIMEOUT_MS,
       });
     this.#probeClients.set(origin, client);
-    return await client.raw('GET', '/readyz').then(
-      () => true,
-      () => false,
-    );
+    return await resolves(client.raw('GET', '/readyz'));
   }
 
   async #closeProbeClients(kept: readonly string[]): Promise<void> {

@@ -1,4 +1,4 @@
-import { equalJson, isAlreadyExists, isConflict, isNotFound, leases, type Lease } from '@naru/api';
+import { attempt, equalJson, isAlreadyExists, isConflict, isNotFound, leases, type Lease } from '@naru/api';
 import type { Clock, Logger, Registry } from '@naru/component';
 import type { Client } from './client.ts';
 import { Controller, type ReconcileResult } from './controller.ts';
@@ -259,9 +259,5 @@ const annotationsOf = (lease: Lease | undefined): (readonly [string, string])[] 
   Object.entries(lease?.metadata.annotations ?? {}).filter(([key]) => key.startsWith(ANNOTATION_PREFIX));
 
 function parseFields(json: string): Readonly<Record<string, unknown>> {
-  try {
-    return { ...(JSON.parse(json) as object) };
-  } catch {
-    return {};
-  }
+  return attempt(() => ({ ...(JSON.parse(json) as object) })) ?? {};
 }

@@ -9,7 +9,7 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
-import { backoffMs, realTime, type Clock, type Logger } from '@naru/component';
+import { backoffMs, realTime, unlessAborted, type Clock, type Logger } from '@naru/component';
 import type { Client } from './client.ts';
 import { Indexer } from './indexer.ts';
 import type { Informer, InformerHandlers, InformerOptions } from './informer.ts';
@@ -126,15 +126,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   async synced(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = options;
     if (signal === undefined || this.#hasSynced) return await this.#synced.promise;
-    signal.throwIfAborted();
-    const aborted = Promise.withResolvers<never>();
-    const onAbort = (): void => aborted.reject(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
-    try {
-      await Promise.race([this.#synced.promise, aborted.promise]);
-    } finally {
-      signal.removeEventListener('abort', onAbort);
-    }
+    await unlessAborted(this.#synced.promise, signal);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

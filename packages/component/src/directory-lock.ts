@@ -7,6 +7,7 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { connects } from './outcomes.ts';
 
 /** A lock that is held until it is disposed of or the process exits. */
 export interface DirectoryLock extends AsyncDisposable {
@@ -101,15 +102,15 @@ async function lockBySocket(path: string): Promise<AsyncDisposable> {
   const prefix = TRANSIENT_PREFIXES[process.platform];
   const address = prefix === undefined ? join(tmpdir(), `${name}.sock`) : prefix + name;
   // Unlike Windows, Wine lets a second process listen on a pipe.
-  if (process.platform === 'win32' && (await acceptsConnections(address))) throw new DirectoryInUseError(path);
-  const server = net.createServer((socket) => socket.destroy());
+  if (process.platform === 'win32' && (await connects(net.connect(address)))) throw new DirectoryInUseError(path);
+  const server = net.createServer((socket) => socket.destroy()).on('error', () => undefined);
   try {
-    await listen(server, address);
+    await once(server.listen(address), 'listening');
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw cause;
-    if (prefix !== undefined || (await acceptsConnections(address))) throw new DirectoryInUseError(path, { cause });
+    if (prefix !== undefined || (await connects(net.connect(address)))) throw new DirectoryInUseError(path, { cause });
     await rm(address, { force: true });
-    await listen(server, address);
+    await once(server.listen(address), 'listening');
   }
   server.unref();
   return {
@@ -117,21 +118,4 @@ async function lockBySocket(path: string): Promise<AsyncDisposable> {
       await new Promise<void>((done) => server.close(() => done()));
     },
   };
-}
-
-function listen(server: net.Server, address: string): Promise<void> {
-  return new Promise((done, fail) => {
-    server.once('error', fail);
-    server.listen(address, () => done());
-  });
-}
-
-function acceptsConnections(address: string): Promise<boolean> {
-  return new Promise((done) => {
-    const socket = net.connect(address, () => {
-      socket.destroy();
-      done(true);
-    });
-    socket.on('error', () => done(false));
-  });
 }

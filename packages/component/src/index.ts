@@ -70,6 +70,7 @@ export { emptyRequestOf, publicKeyOfRequest, signatureProblem } from './pki/requ
 export {
   certificatesOf,
   checkTls,
+  isKeyPair,
   clientTlsOptions,
   InvalidTlsError,
   readTlsFiles,
@@ -131,4 +132,6 @@ export { TurnBarrier } from './time/turn-barrier.ts';
 export { waitAtMost } from './time/wait-at-most.ts';
 export { buildInfo, gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';
 export { WorkQueue, type WorkQueueOptions } from './time/work-queue.ts';
+export { connects, resolves, unlessAborted } from './outcomes.ts';
+export { concurrencyLimit, unlimited, type ConcurrencyLimit } from './concurrency-limit.ts';
 export { Suspender, type Suspendable } from './suspender.ts';

@@ -1,5 +1,5 @@
 /** Inspects stored data for the CLI. It uses the API server's and the store's own code, but starts neither. */
-import type { PersistentVolume, Service } from '@naru/api';
+import { attempt, type PersistentVolume, type Service } from '@naru/api';
 import {
   isEncrypted,
   normalizePrefix,
@@ -21,14 +21,6 @@ export interface SnapshotContents {
   readonly services: readonly Service[];
 }
 
-function orUndefined<T>(parse: () => T): T | undefined {
-  try {
-    return parse();
-  } catch {
-    return undefined;
-  }
-}
-
 /**
  * Reads a whole snapshot with the reader that a restore uses. An invalid encryption configuration decrypts nothing.
  * @throws Error if the file is not a valid snapshot
@@ -38,7 +30,7 @@ export async function readSnapshotContents(
   { config, etcdPrefix }: { readonly config: string | undefined; readonly etcdPrefix: string },
 ): Promise<SnapshotContents> {
   const root = normalizePrefix(etcdPrefix);
-  const encryption = config === undefined ? undefined : orUndefined(() => parseEncryptionConfig(config, root));
+  const encryption = config === undefined ? undefined : attempt(() => parseEncryptionConfig(config, root));
   const [undecryptable, volumes, services]: [string[], PersistentVolume[], Service[]] = [[], [], []];
   await visitSnapshotFile(snapshot, (key, value) => {
     if (!key.startsWith(`${root}/`)) return;
@@ -47,7 +39,7 @@ export async function readSnapshotContents(
       isEncrypted(value) ? plaintextOf(encryption, key, value) : value,
     ];
     // Another API server may have stored protobuf in an external etcd.
-    const addTo = (list: unknown[]): void => void orUndefined(() => list.push(JSON.parse(String(plain))));
+    const addTo = (list: unknown[]): void => void attempt(() => list.push(JSON.parse(String(plain))));
     if (plain === undefined) undecryptable.push(path);
     else if (path.startsWith('persistentvolumes/')) addTo(volumes);
     else if (path.startsWith('services/specs/')) addTo(services);

@@ -1,5 +1,5 @@
 /** Reads requests and watch streams with the API server's own parsers, for a proxy in front of it. */
-import { isJsonObject, type JsonObject } from '@naru/api';
+import { attempt, isJsonObject, type JsonObject } from '@naru/api';
 import { isProtobuf, protobufCodec, requestInfoOf, splitUrl, type RequestInfo } from '@naru/apiserver';
 
 export { acceptWatchSocket, isWebSocketWatch, takeWebSocketToken } from '@naru/apiserver';
@@ -16,11 +16,7 @@ export function readRequest(method: string, url: string): RequestTarget {
 
 /** Decodes a request's body or a stored value. Undefined if it is neither JSON nor protobuf. */
 export function decodeBody(bytes: Buffer): unknown {
-  try {
-    return isProtobuf(bytes) ? protobufCodec.decode(bytes) : JSON.parse(bytes.toString());
-  } catch {
-    return undefined;
-  }
+  return attempt(() => (isProtobuf(bytes) ? protobufCodec.decode(bytes) : JSON.parse(bytes.toString())));
 }
 
 export interface WatchFormat {

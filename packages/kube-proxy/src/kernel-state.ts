@@ -1,6 +1,6 @@
 /** Removes the kernel state that other proxy modes, ours or upstream's, have left. */
 import type { Cidr } from '@naru/api';
-import type { Logger } from '@naru/component';
+import { resolves, type Logger } from '@naru/component';
 import { removeAnnouncements } from '@naru/node';
 import { Iptables, removeLegacyRules } from './iptables/iptables.ts';
 import { Ipvs } from './ipvs/ipvs.ts';
@@ -36,10 +36,7 @@ export async function cleanUpAllModes(excludeCIDRs: readonly Cidr[]): Promise<vo
   await removeAnnouncements();
   const nft = new Nft();
   // Where root cannot use nftables, there are no such rules to remove. Other users get nft's error.
-  const hasNftables = await nft.check(removePolicyTable('IPv4')).then(
-    () => true,
-    () => false,
-  );
+  const hasNftables = await resolves(nft.check(removePolicyTable('IPv4')));
   if (hasNftables || process.getuid?.() !== 0) {
     await nft.removeTables();
     await nft.removePolicies();

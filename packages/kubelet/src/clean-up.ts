@@ -1,9 +1,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from '@naru/client';
-import { messageOf } from '@naru/component';
+import { messageOf, resolves, unlessAborted } from '@naru/component';
 import { mountsAt, mountsBelow, removeTree, restorePropagation, unmountTree } from '@naru/node';
-import { unlessAborted } from './abort.ts';
 import { VolumeStuckError } from './errors.ts';
 import { CsiDrivers } from './volume/csi/csi-drivers.ts';
 import { hasCsiVolumes } from './volume/csi/csi-plugin.ts';
@@ -134,13 +133,7 @@ async function unmountVolumes(rootDir: string, access: VolumeAccess): Promise<re
     const done = unmountTree(path).catch((error: unknown) => errors.push(messageOf(error).trim()));
     for (let before = Infinity, left = mountsAt(path).length; left < before; left = mountsAt(path).length) {
       before = left;
-      if (
-        await unlessAborted(done, AbortSignal.timeout(STUCK_MS)).then(
-          () => true,
-          () => false,
-        )
-      )
-        return;
+      if (await resolves(unlessAborted(done, AbortSignal.timeout(STUCK_MS)))) return;
     }
     errors.push(`failed to unmount the volumes in ${path}: ${new VolumeStuckError().message}`);
   };

@@ -17,8 +17,7 @@ import {
   type Informer,
   type RestClientOptions,
 } from '@naru/client';
-import { DynamicTls, type Environment, type TlsMaterial } from '@naru/component';
-import { concurrencyLimit } from './concurrency-limit.ts';
+import { concurrencyLimit, DynamicTls, type Environment, type TlsMaterial } from '@naru/component';
 import { heartbeatTimeoutMs } from './node/node-agent.ts';
 import type { KubeletSettings, SharedParts } from './kubelet-options.ts';
 import { Kubelet } from './kubelet.ts';

@@ -8,11 +8,12 @@ import {
   gitVersion,
   naruVersion,
   systemClock,
+  unlessAborted,
   type Clock,
   type Suspendable,
 } from '@naru/component';
 import { Registry } from 'prom-client';
-import { abortableClock, unlessAborted } from './abort.ts';
+import { abortableClock } from './abort.ts';
 import { KubeletMetrics } from './kubelet-metrics.ts';
 import { runtimeSettingsOf, type KubeletOptions } from './kubelet-options.ts';
 import { logDirectories } from './log/log-path.ts';

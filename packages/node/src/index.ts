@@ -37,6 +37,7 @@ export { isWithin } from './host-paths.ts';
 export { readNetworkPolicyState, writeNetworkPolicyState, type NetworkPolicyState } from './network-policy-state.ts';
 export { endGuarded, guardScript, guardTemporary, spawnGuarded } from './parent-guard.ts';
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
+export { describeExit } from './describe-exit.ts';
 export { readOrEmpty } from './read-or-empty.ts';
 export { removeTree } from './remove-tree.ts';
 export { missingRoutes, nextHop, removeRoutes, ROUTE_PROTOCOL, setRoute, type Route } from './routes.ts';

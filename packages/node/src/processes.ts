@@ -1,5 +1,6 @@
 /** The host's processes, from /proc. See proc(5). Where there is no /proc, there are none. */
 import { existsSync, readdirSync, readlinkSync } from 'node:fs';
+import { attempt } from '@naru/api/attempt';
 import { readOrEmpty } from './read-or-empty.ts';
 
 export interface ProcessStat {
@@ -37,11 +38,7 @@ export const readProcessFile = (pid: number, name: string): string => readOrEmpt
 
 /** The target of a link in /proc/PID; empty if the process is gone or may not be inspected. */
 export function readProcessLink(pid: number, name: string): string {
-  try {
-    return readlinkSync(`/proc/${pid}/${name}`);
-  } catch {
-    return '';
-  }
+  return attempt(() => readlinkSync(`/proc/${pid}/${name}`)) ?? '';
 }
 
 /** Undefined if there is no such process, not even a zombie. */
@@ -68,18 +65,10 @@ export const environmentOf = (pid: number): string[] => readProcessFile(pid, 'en
 
 /** The numbers of a process's open files; none if it is gone or may not be inspected. */
 export function descriptorsOf(pid: number): string[] {
-  try {
-    return readdirSync(`/proc/${pid}/fd`);
-  } catch {
-    return [];
-  }
+  return attempt(() => readdirSync(`/proc/${pid}/fd`)) ?? [];
 }
 
 /** @returns whether the signal was sent */
 export function sendSignal(pid: number, signal: NodeJS.Signals | 0): boolean {
-  try {
-    return process.kill(pid, signal);
-  } catch {
-    return false;
-  }
+  return attempt(() => process.kill(pid, signal)) ?? false;
 }

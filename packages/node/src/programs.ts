@@ -1,6 +1,7 @@
 /** Finds the host's programs. */
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import { succeeds } from '@naru/api/attempt';
 
 /** Searches `path`, a PATH-style directory list. */
 export function findProgram(name: string, path: string): string | undefined {
@@ -8,12 +9,7 @@ export function findProgram(name: string, path: string): string | undefined {
     .split(delimiter)
     .map((dir) => join(dir, name))
     .find((file) => {
-      try {
-        accessSync(file, constants.X_OK);
-        return true;
-      } catch {
-        return false;
-      }
+      return succeeds(() => accessSync(file, constants.X_OK));
     });
 }
 

@@ -2,6 +2,7 @@
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { pipeline, Readable } from 'node:stream';
+import { attempt } from '@naru/api/attempt';
 
 /** A deadline only ends a program that hangs, so it is far above what a slow, loaded machine needs. */
 const TIMEOUT_MS = 10 * 60_000;
@@ -159,9 +160,5 @@ function outputOf(program: string, args: readonly string[], ending: Ending): Pro
 
 /** The stdout of `runProgramSync`, or nothing if the program fails. */
 export function tryProgramSync(...call: Parameters<typeof runProgramSync>): string {
-  try {
-    return runProgramSync(...call).stdout;
-  } catch {
-    return '';
-  }
+  return attempt(() => runProgramSync(...call).stdout) ?? '';
 }

@@ -1,4 +1,5 @@
 import { RE2JS } from 're2js';
+import { succeeds } from '../attempt.ts';
 import { BoundedMap } from '../bounded-map.ts';
 
 /** Cache capacity. Patterns come from CRDs and policies, so there are few. */
@@ -18,10 +19,5 @@ export function compilePattern(pattern: string): RE2JS {
 }
 
 export function isPattern(pattern: string): boolean {
-  try {
-    compilePattern(pattern);
-    return true;
-  } catch {
-    return false;
-  }
+  return succeeds(() => compilePattern(pattern));
 }

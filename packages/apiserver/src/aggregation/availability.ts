@@ -1,7 +1,7 @@
 /** Availability checks for APIServices (kube-aggregator/pkg/controllers/status). */
 import { once } from 'node:events';
 import { services, type APIService } from '@naru/api';
-import { timeoutSignal, type DynamicTls } from '@naru/component';
+import { resolves, timeoutSignal, type DynamicTls } from '@naru/component';
 import { request, type Agent } from 'undici';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { apiServiceName, remoteServiceOf } from './api-services.ts';
@@ -78,10 +78,7 @@ async function discoveryFailure(
     const attempt = async (): Promise<void> => await check(`${originOf(resolver.resolve(service))}${path}`, agent);
     const first = attempt();
     using late = timeoutSignal(FIRST_ATTEMPT_MS);
-    const passed = first.then(
-      () => true,
-      () => false,
-    );
+    const passed = resolves(first);
     if (!(await Promise.race([passed, once(late, 'abort').then(() => false)])))
       await Promise.any([first, ...Array.from({ length: ATTEMPTS - 1 }, attempt)]);
     return undefined;

@@ -3,6 +3,7 @@
  * authorizer then checks a broader request than the actual one.
  */
 import {
+  attempt,
   newLabelRequirement,
   parseFieldSelector,
   parseLabelSelector,
@@ -104,11 +105,7 @@ function requirements<T>(
   parse: (text: string) => { readonly requirements: readonly T[] },
 ): readonly T[] {
   if (text === null || text === undefined || text === '') return [];
-  try {
-    return parse(text).requirements;
-  } catch {
-    return [];
-  }
+  return attempt(() => parse(text).requirements) ?? [];
 }
 
 function fieldRequirementOf({ key, operator, values = [] }: ReviewedRequirement): FieldRequirement[] {
@@ -120,9 +117,5 @@ function fieldRequirementOf({ key, operator, values = [] }: ReviewedRequirement)
 function labelRequirementOf({ key, operator: reviewed, values = [] }: ReviewedRequirement): LabelRequirement[] {
   const operator = labelOperators[reviewed];
   if (operator === undefined) return [];
-  try {
-    return [newLabelRequirement({ key, operator, values })];
-  } catch {
-    return [];
-  }
+  return attempt(() => [newLabelRequirement({ key, operator, values })]) ?? [];
 }

@@ -6,7 +6,7 @@
  * After a restore, the store's history differs from the caches'. Three signs of that each cause a relist: a different cluster ID,
  * a revision below the caches', or a different event at the caches' revision, which every new watch replays for this purpose.
  */
-import { backoffMs, startTimeout, type Cancel, type Clock, type Logger } from '@naru/component';
+import { backoffMs, startTimeout, unlessAborted, type Cancel, type Clock, type Logger } from '@naru/component';
 import { isEtcdError, type ResponseHeader, type WatchEvent } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
 import { newExpired, newStatusError } from '@naru/api';
@@ -121,13 +121,7 @@ export class StoreFeed {
   /** Resolves when the caches have synced, without a timeout. @throws the signal's reason. */
   async untilSynced(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    if (this.#synced) return;
-    const aborted = Promise.withResolvers<never>();
-    const onAbort = (): void => aborted.reject(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
-    await Promise.race([this.#whenSynced.promise, aborted.promise]).finally(() =>
-      signal.removeEventListener('abort', onAbort),
-    );
+    if (!this.#synced) await unlessAborted(this.#whenSynced.promise, signal);
   }
 
   /** The store's revision, by a linearizable read. Starts a relist if it shows that the store was restored. */

@@ -3,6 +3,7 @@
  * expiry and audience differ between service account, OIDC and etcd tokens.
  */
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
+import { resolves } from '../outcomes.ts';
 import { jwsAlgorithmOf } from './keys.ts';
 
 export type Claims = Readonly<Record<string, unknown>>;
@@ -63,10 +64,7 @@ export async function issueJwt(claims: Claims, key: KeyObject, header = serviceA
 export async function isJwtSignedBy(token: string, keys: readonly KeyObject[], alg?: string): Promise<boolean> {
   const { compactVerify } = await import('jose/jws/compact/verify');
   for (const key of keys) {
-    const isSigned = await compactVerify(token, key, { algorithms: [alg ?? jwsAlgorithmOf(key)] }).then(
-      () => true,
-      () => false,
-    );
+    const isSigned = await resolves(compactVerify(token, key, { algorithms: [alg ?? jwsAlgorithmOf(key)] }));
     if (isSigned) return true;
   }
   return false;

@@ -1,6 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createSecureContext, getCACertificates, setDefaultCACertificates } from 'node:tls';
+import { attempt } from '@naru/api/attempt';
 import { messageOf } from '../message-of.ts';
 import { keyTypeOf, parsePrivateKey } from './keys.ts';
 import { pemBlocks } from './pem.ts';
@@ -65,18 +66,20 @@ export function checkTls({ ca, cert, key }: TlsMaterial): void {
   checkPart('cert', () => createSecureContext({ cert, key, ca: [] }));
 }
 
+/** Undefined if one of them does not parse. */
+const matchKeyPair = (cert: string, key: string): boolean | undefined =>
+  attempt(() => new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)));
+
+/** Whether the certificate and the key parse and match. A crash between their two writes can leave them mismatched. */
+export const isKeyPair = ({ cert, key }: { readonly cert: string; readonly key: string }): boolean =>
+  matchKeyPair(cert, key) === true;
+
 /** The pauses before a certificate and key that do not match are read again. */
 const REREAD_AFTER_MS = [10, 50, 250, 1000];
 
 /** Whether both parse, but the key belongs to another certificate. */
-function isMismatched({ cert, key }: TlsMaterial): boolean {
-  if (cert === undefined || key === undefined) return false;
-  try {
-    return !new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
-  } catch {
-    return false;
-  }
-}
+const isMismatched = ({ cert, key }: TlsMaterial): boolean =>
+  cert !== undefined && key !== undefined && matchKeyPair(cert, key) === false;
 
 /**
  * Reads the files whose paths are set. A renewal replaces the certificate and the key separately, so a mismatched pair is read

@@ -1,4 +1,5 @@
 import { openSync, writeSync } from 'node:fs';
+import { attempt } from '@naru/api/attempt';
 
 /** The longest time that one log line may block the process on a full pipe. */
 const FULL_PIPE_MS_MAX = 100;
@@ -6,11 +7,7 @@ const FULL_PIPE_RETRY_MS = 10;
 
 /** Opens a private log file for appending; undefined if that fails, as on a full disk. The program then runs without the log. */
 export function openLog(path: string): number | undefined {
-  try {
-    return openSync(path, 'a', 0o600);
-  } catch {
-    return undefined;
-  }
+  return attempt(() => openSync(path, 'a', 0o600));
 }
 
 /** Writes bytes and returns how many were written. @throws the system call's error */

@@ -1,4 +1,5 @@
 /** Reads bindings, outputs and environment variables, which have the same form. */
+import { attempt } from '@naru/api/attempt';
 import { checkedLater, record } from '@naru/testing-core/calls';
 import type { Bindings, Computed, Matcher } from '../steps/model.ts';
 import { string } from '../test-files/fields.ts';
@@ -41,11 +42,7 @@ export function resolveBindings(list: readonly Binding[], outer: Bindings, input
 
 /** Undefined if the value needs a binding that is known only when the test runs. */
 export function valueBeforeRun<T>(computed: Computed<T>, constants: Bindings): T | undefined {
-  try {
-    return computed(constants);
-  } catch {
-    return undefined;
-  }
+  return attempt(() => computed(constants));
 }
 
 /** Adds the bindings whose values are known before the test runs. Each of the others hides a constant of its name. */

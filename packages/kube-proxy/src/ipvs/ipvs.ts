@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hostCidrOf, ipFamilyNames, type Cidr } from '@naru/api';
-import { UsageError } from '@naru/component';
+import { resolves, UsageError } from '@naru/component';
 import { runProgram, type ProgramError } from '@naru/node';
 import { interfaceAddresses, IPVS_INTERFACE as INTERFACE } from '../node-addresses.ts';
 import { isOwnSet, ownServers } from '../plan/ipvs-ownership.ts';
@@ -75,10 +75,7 @@ export class Ipvs {
   }
 
   async #hasInterface(): Promise<boolean> {
-    return await runProgram('ip', ['link', 'show', INTERFACE]).then(
-      () => true,
-      () => false,
-    );
+    return await resolves(runProgram('ip', ['link', 'show', INTERFACE]));
   }
 
   async restoreSets(lines: readonly string[]): Promise<void> {

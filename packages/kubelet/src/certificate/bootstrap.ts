@@ -2,8 +2,16 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { RestClient, loadKubeconfig, withFailover } from '@naru/client';
-import { backoffMs, newKubeconfig, readKubeconfig, writeDurably, type Clock, type Logger } from '@naru/component';
-import { isKeyPair, validityOf, type CertificateStore } from './certificate-store.ts';
+import {
+  backoffMs,
+  isKeyPair,
+  newKubeconfig,
+  readKubeconfig,
+  writeDurably,
+  type Clock,
+  type Logger,
+} from '@naru/component';
+import { validityOf, type CertificateStore } from './certificate-store.ts';
 import { obtainCertificate } from './obtain-certificate.ts';
 
 const retry = { baseMs: 1000, maxMs: 30_000, jitter: 0.1 } as const;

@@ -1,7 +1,7 @@
-import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { mkdir, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory, writeDurably } from '@naru/component';
+import { isKeyPair, syncDirectory, writeDurably } from '@naru/component';
 
 /** PEM text for node:tls. When read from the store, both fields hold the whole file, with certificate and key. */
 export interface StoredPair {
@@ -13,15 +13,6 @@ export interface StoredPair {
 export function validityOf({ cert }: StoredPair): { readonly notBeforeMs: number; readonly notAfterMs: number } {
   const { validFrom, validTo } = new X509Certificate(cert);
   return { notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
-}
-
-/** Whether the certificate and the key both parse, and match each other. */
-export function isKeyPair({ cert, key }: StoredPair): boolean {
-  try {
-    return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
-  } catch {
-    return false;
-  }
 }
 
 /**

@@ -10,8 +10,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import type { Clock, Logger } from '@naru/component';
-import { concurrencyLimit } from '../concurrency-limit.ts';
+import { concurrencyLimit, type Clock, type Logger } from '@naru/component';
 import type { RuntimeService } from '../runtime-service.ts';
 
 export interface LogRotationPolicy {

@@ -12,8 +12,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { withoutManagedFields, type Client, type EventRecorder, type Informer } from '@naru/client';
-import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
-import { unlimited, type ConcurrencyLimit } from '../concurrency-limit.ts';
+import { backoffMs, messageOf, unlimited, type Clock, type Logger, type ConcurrencyLimit } from '@naru/component';
 import { adoptedStatus, missingMetadata, withinPodCIDR } from '../plan/hollow-node-status.ts';
 import {
   newNode,

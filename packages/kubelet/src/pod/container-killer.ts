@@ -1,6 +1,5 @@
 import { isSidecar, type Container, type Pod, type Stored } from '@naru/api';
-import type { Clock, Logger } from '@naru/component';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted, type Clock, type Logger } from '@naru/component';
 import { findContainer, gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
 import { isRunning, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { ContainerStatus, RuntimeService } from '../runtime-service.ts';

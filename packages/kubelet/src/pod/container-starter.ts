@@ -1,5 +1,4 @@
-import { messageOf, type Logger } from '@naru/component';
-import { unlessAborted } from '../abort.ts';
+import { messageOf, unlessAborted, type Logger } from '@naru/component';
 import { StartError } from '../errors.ts';
 import { expandCommand } from '../plan/environment.ts';
 import { containerHash, specOf } from '../plan/pod-spec.ts';

@@ -7,9 +7,8 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullImageName, isJsonObject, repositoryOf } from '@naru/api';
-import { writeDurablySync } from '@naru/component';
+import { concurrencyLimit, writeDurablySync } from '@naru/component';
 import { importedNames } from '@naru/node';
-import { concurrencyLimit } from '../concurrency-limit.ts';
 import type { PullCredential } from '../plan/registry-credentials.ts';
 import type { ImageService, ImageStore } from '../runtime-service.ts';
 

@@ -1,6 +1,5 @@
 import { formatGoDuration, imageReferenceProblem, namespaceOf, type Pod, type Secret, type Stored } from '@naru/api';
-import { messageOf, type Clock } from '@naru/component';
-import { concurrencyLimit, type ConcurrencyLimit } from '../concurrency-limit.ts';
+import { concurrencyLimit, messageOf, type Clock, type ConcurrencyLimit } from '@naru/component';
 import { StartError } from '../errors.ts';
 import { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
 import { specOf } from '../plan/pod-spec.ts';

@@ -1,4 +1,4 @@
-import type { Pod, Stored } from '@naru/api';
+import { succeeds, type Pod, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { readNetworkPolicyState, recordSandboxAddress, type NetworkPolicyState } from '@naru/node';
 import { specOf } from '../plan/pod-spec.ts';
@@ -29,12 +29,7 @@ export function policyFiles(stateFile: string): PolicyChannel {
   return {
     readState: async () => await readNetworkPolicyState(stateFile),
     recordAddress(podUid, podIPs) {
-      try {
-        recordSandboxAddress(stateFile, podUid, ...podIPs);
-        return true;
-      } catch {
-        return false;
-      }
+      return succeeds(() => recordSandboxAddress(stateFile, podUid, ...podIPs));
     },
   };
 }

@@ -1,4 +1,4 @@
-import { familyOf, isLoopback } from '@naru/api';
+import { attempt, familyOf, isLoopback } from '@naru/api';
 import { readAsciiText } from '@naru/component';
 import { parseResolvConf } from '../plan/pod-network.ts';
 import type { DNSConfig } from '../runtime-service.ts';
@@ -9,11 +9,7 @@ const SYSTEMD_STUB = '127.0.0.53';
 const SYSTEMD_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
 
 function readIfPresent(path: string): string {
-  try {
-    return readAsciiText(path);
-  } catch {
-    return '';
-  }
+  return attempt(() => readAsciiText(path)) ?? '';
 }
 
 /**

@@ -1,8 +1,7 @@
-import { chmodSync, closeSync, fstatSync, mkdirSync, readSync, writeFileSync } from 'node:fs';
+import { chmodSync, closeSync, fstatSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Container } from '@naru/api';
+import { attempt, type Container } from '@naru/api';
 import { LOG_LINE_BYTES_MAX, parseLogEntry } from '../log/cri-log.ts';
-import { tryOpen } from '../log/try-open.ts';
 import type { ContainerStatus, Mount } from '../runtime-service.ts';
 
 /** Upstream's size limits for a termination message, and for the log tail that is its fallback. */
@@ -46,7 +45,7 @@ export function readTerminationMessage(
 }
 
 function readEnd(path: string, bytesMax: number): string | undefined {
-  const fd = tryOpen(path);
+  const fd = attempt(() => openSync(path, 'r'));
   if (fd === undefined) return undefined;
   try {
     const { size } = fstatSync(fd);

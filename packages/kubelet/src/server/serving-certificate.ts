@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { systemClock, writeDurably, type Logger } from '@naru/component';
+import { isKeyPair, systemClock, writeDurably, type Logger } from '@naru/component';
 import { newSelfSignedCertificate, storedServingCertificate } from '@naru/component/self-signed-certificate';
-import { isKeyPair, validityOf } from '../certificate/certificate-store.ts';
+import { validityOf } from '../certificate/certificate-store.ts';
 import type { KubeletServerOptions } from './kubelet-server.ts';
 
 interface Hosts {

@@ -1,4 +1,6 @@
-import { randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
+import { randomBytes, scrypt, timingSafeEqual, type ScryptOptions } from 'node:crypto';
+import { promisify } from 'node:util';
+import { concurrencyLimit } from '@naru/component';
 import { EtcdError } from '@naru/etcd';
 
 /**
@@ -20,11 +22,13 @@ const RUNNING_MAX = 1;
 /** Maximum number of queued hash requests. */
 const WAITING_MAX = 100;
 
+const deriveKey = promisify<string, Buffer, number, ScryptOptions, Buffer>(scrypt);
+
 /** Hashes and verifies passwords, one at a time. */
 export class Passwords {
   readonly #logN: number;
-  readonly #waiting: (() => void)[] = [];
-  #running = 0;
+  readonly #inTurn = concurrencyLimit(RUNNING_MAX);
+  #pending = 0;
 
   constructor(options: { readonly bcryptCost: number }) {
     this.#logN = options.bcryptCost + COST_OFFSET;
@@ -46,21 +50,12 @@ export class Passwords {
   }
 
   async #derive(password: string, salt: Buffer, logN: number): Promise<Buffer> {
-    if (this.#running >= RUNNING_MAX) {
-      if (this.#waiting.length >= WAITING_MAX) throw new EtcdError('tooManyRequests');
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    } else this.#running++;
-    try {
-      const N = 2 ** logN;
-      return await new Promise<Buffer>((resolve, reject) => {
-        const options = { N, r: BLOCK_SIZE, p: 1, maxmem: 256 * N * BLOCK_SIZE };
-        scrypt(password, salt, KEY_BYTES, options, (error, key) => (error === null ? resolve(key) : reject(error)));
-      });
-    } finally {
-      // Pass the slot to the next waiter, or release it.
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#running--;
-      else next();
-    }
+    if (this.#pending >= RUNNING_MAX + WAITING_MAX) throw new EtcdError('tooManyRequests');
+    const N = 2 ** logN;
+    const options = { N, r: BLOCK_SIZE, p: 1, maxmem: 256 * N * BLOCK_SIZE };
+    this.#pending++;
+    return await this.#inTurn(async () => await deriveKey(password, salt, KEY_BYTES, options)).finally(
+      () => this.#pending--,
+    );
   }
 }

@@ -2,8 +2,10 @@
 import { createPrivateKey, createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { succeeds } from '@naru/api';
+import { isKeyPair } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
-import { isPair, parses, readPem, writePrivate, writePublic } from '../pki/pem-files.ts';
+import { readPem, writePrivate, writePublic } from '../pki/pem-files.ts';
 import { authorities, keyFiles } from '../spec/data-dir-layout.ts';
 import { unusedSuffix } from '../store/restore-members.ts';
 
@@ -24,15 +26,15 @@ export async function readKeys(pki: string): Promise<ClusterKeys> {
 export function unusableKey(keys: ClusterKeys): string | undefined {
   for (const name of authorities) {
     const [cert, key] = [keys.get(`${name}.crt`), keys.get(`${name}.key`)];
-    if ((name === 'ca' || (cert ?? key) !== undefined) && !isPair({ cert: cert ?? '', key: key ?? '' }))
+    if ((name === 'ca' || (cert ?? key) !== undefined) && !isKeyPair({ cert: cert ?? '', key: key ?? '' }))
       return `${name}.crt or its key`;
   }
-  return parses(() => createPrivateKey(keys.get('sa.key') ?? '')) ? undefined : 'sa.key';
+  return succeeds(() => createPrivateKey(keys.get('sa.key') ?? '')) ? undefined : 'sa.key';
 }
 
 /** The public key of a certificate or key, which a renewal does not change; undefined if the file is missing or damaged. */
 function identityOf(pem = ''): string | undefined {
-  return parses(() => createPublicKey(pem))
+  return succeeds(() => createPublicKey(pem))
     ? createPublicKey(pem).export({ type: 'spki', format: 'pem' }).toString()
     : undefined;
 }

@@ -2,13 +2,13 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { succeeds } from '@naru/api';
 import { syncDirectory } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { reconfigure } from '../machine/describe-machine.ts';
 import type { ControlPlane } from '../machine/machine.ts';
 import { clusterOfBackup, inExistingDirectory, isOwnAddress, onThisHost } from '../machine/restored-cluster.ts';
 import { savedCluster } from '../machine/saved-machine.ts';
-import { parses } from '../pki/pem-files.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { hasKeptVolumes } from '../state/data-dir.ts';
 import { relocate } from '../state/options-file.ts';
@@ -36,7 +36,7 @@ function parseCluster(text: string | undefined, dataDir: string): ControlPlane {
     throw new RefusedError(
       'the backup is from a Compose cluster; restore it with `docker compose run --rm -T restore < FILE`',
     );
-  if (!parses(() => JSON.parse(text))) throw new RefusedError(`${files.cluster} in the backup is not valid JSON`);
+  if (!succeeds(() => JSON.parse(text))) throw new RefusedError(`${files.cluster} in the backup is not valid JSON`);
   return clusterOfBackup(JSON.parse(text), dataDir);
 }
 

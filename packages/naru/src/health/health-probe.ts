@@ -1,6 +1,6 @@
-import { once } from 'node:events';
 import { connect, type NetConnectOpts } from 'node:net';
 import {
+  attempt,
   findCondition,
   parseTime,
   wellKnownTaints,
@@ -10,6 +10,7 @@ import {
 } from '@naru/api';
 import {
   clientTlsOptions,
+  connects,
   messageOf,
   PID_HEADER,
   RenewedConnections,
@@ -217,13 +218,7 @@ async function statusOf(url: string, dispatcher: Agent | undefined, pid?: number
 
 export async function acceptsConnections(address: NetConnectOpts): Promise<boolean> {
   using signal = timeoutSignal(HEALTH_TIMEOUT_MS);
-  const socket = connect(address);
-  const answered = await once(socket, 'connect', { signal }).then(
-    () => true,
-    () => false,
-  );
-  socket.destroy();
-  return answered;
+  return await connects(connect(address), { signal });
 }
 
 const notReadyTaints: readonly string[] = [wellKnownTaints.notReady, wellKnownTaints.unreachable];
@@ -241,11 +236,7 @@ function whyNotReady(node: NodeObject): string | undefined {
 }
 
 function statusMessageOf(body: string): string | undefined {
-  try {
-    return (JSON.parse(body) as { readonly message?: string }).message;
-  } catch {
-    return undefined;
-  }
+  return attempt(() => (JSON.parse(body) as { readonly message?: string }).message);
 }
 
 const awaitsNetworkPlugin = ({ status }: NodeObject, cni: ClusterOptions['cni']): boolean =>

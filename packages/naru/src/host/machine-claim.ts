@@ -6,6 +6,7 @@
 import { existsSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { attempt } from '@naru/api/attempt';
 import { shellWord } from '@naru/component';
 import { processIds } from '@naru/node/processes';
 import { RefusedError } from '../base/errors.ts';
@@ -40,15 +41,6 @@ type Owner =
   | { readonly is: 'other'; readonly path: string }
   /** The resources were left by a killed cluster whose data directory is not at `path` anymore. */
   | { readonly is: 'gone'; readonly path: string };
-
-/** Returns undefined on any error: processes and their files can vanish at any time. */
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
-}
 
 const idOf = (path: string): string | undefined =>
   attempt(() => {

@@ -1,7 +1,9 @@
 /** The kernel settings and files that container nodes need without root. */
-import { accessSync, constants, existsSync, globSync, readFileSync, realpathSync } from 'node:fs';
+import { accessSync, constants, existsSync, globSync, realpathSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
+import { attempt } from '@naru/api/attempt';
+import { readOrEmpty } from '@naru/node';
 
 /** Images use IDs up to 65534 (nobody). */
 const ID_COUNT = 65_536;
@@ -21,20 +23,10 @@ interface Host {
   readonly user?: User | undefined;
 }
 
-function read(path: string): string {
-  try {
-    return readFileSync(path, 'utf8').trim();
-  } catch {
-    return '';
-  }
-}
+const read = (path: string): string => readOrEmpty(path).trim();
 
 function currentUser(): User | undefined {
-  try {
-    return userInfo();
-  } catch {
-    return undefined;
-  }
+  return attempt(() => userInfo());
 }
 
 function missingSubordinateIds(root: string, user: User | undefined): readonly string[] {

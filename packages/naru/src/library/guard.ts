@@ -11,7 +11,7 @@ import { formatNodeGroup, NODE_GROUP_SEPARATOR } from '@naru/api';
 import { bundleOf } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
 import { pause } from '@naru/component/poll';
-import { removeTree, unmountTree } from '@naru/node';
+import { describeExit, removeTree, unmountTree } from '@naru/node';
 import type { WorkerOptions } from '@naru/testing/worker';
 import { commandFile, isSource, root } from '../base/installation.ts';
 import { killLeftovers } from '../host/processes/process-table.ts';
@@ -79,10 +79,7 @@ async function runSupervisor(dataDir: string, flags: readonly string[], ended: P
   let output = '';
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-OUTPUT_CHARACTERS_MAX)));
-  const exited = new Promise<string>((resolve) => {
-    child.once('error', (error) => resolve(error.message));
-    child.once('close', (code, signal) => resolve(signal ?? `exit status ${code}`));
-  });
+  const exited = describeExit(child, 'close');
   const exit = await Promise.race([exited, ended]);
   if (exit !== undefined) throw new Error(`naru up exited (${exit}):\n${output.trimEnd()}`);
   // A graceful stop takes seconds, and the data is discarded anyway. The process group includes a running `kubelet --cleanup`.

@@ -1,4 +1,6 @@
+import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
+import { resolves } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { describePortConflict } from '../host/port-conflict.ts';
 import { describeCluster } from '../machine/describe-machine.ts';
@@ -11,10 +13,7 @@ const FIRST_PORT_BASE = 20_400;
 
 async function tryListen(port: number): Promise<Server | undefined> {
   const server = createServer((socket) => socket.destroy());
-  return await new Promise((resolve) => {
-    server.once('error', () => resolve(undefined));
-    server.listen({ host: LOOPBACK, port }, () => resolve(server.unref()));
-  });
+  return (await resolves(once(server.listen({ host: LOOPBACK, port }), 'listening'))) ? server.unref() : undefined;
 }
 
 /**

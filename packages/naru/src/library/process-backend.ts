@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { isFakeNode, isNotFound, NODE_DOWN_ANNOTATION, nodes, serviceAccounts } from '@naru/api';
 import { loadKubeconfig, RestClient, unlessGone, type RestClientOptions } from '@naru/client';
+import { resolves } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
 import { until } from '@naru/component/poll';
 import { runsController, shapeOf } from '@naru/embedded';
@@ -125,10 +126,7 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
     const patch = { metadata: { annotations: { [NODE_DOWN_ANNOTATION]: value } } };
     await client.patch(nodes, name, 'merge', patch, { signal });
     const answers = async (): Promise<boolean> =>
-      await client.raw('GET', `/api/v1/nodes/${name}/proxy/healthz`, { signal }).then(
-        () => true,
-        () => false,
-      );
+      await resolves(client.raw('GET', `/api/v1/nodes/${name}/proxy/healthz`, { signal }));
     await pollUntil(`the kubelet of ${name}`, async () => (await answers()) === (value === null), signal);
   };
   const running = stack.move();

@@ -2,9 +2,9 @@
 import { X509Certificate } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { succeeds } from '@naru/api';
 import { readKubeconfig } from '@naru/component';
 import { damagedCredentials } from '../base/errors.ts';
-import { parses } from './pem-files.ts';
 
 /** Whether the certificate was issued by a clock that was ahead of this one. */
 export const isFromFuture = (cert: string, nowMs: number): boolean =>
@@ -44,7 +44,7 @@ export async function certificateExpiries(
   return all
     .flatMap(({ name, path, cert }) => {
       if (cert === undefined) return [];
-      if (!parses(() => new X509Certificate(cert))) throw damagedCredentials(path);
+      if (!succeeds(() => new X509Certificate(cert))) throw damagedCredentials(path);
       return [{ name, notAfterMs: Date.parse(new X509Certificate(cert).validTo) }];
     })
     .toSorted((a, b) => a.notAfterMs - b.notAfterMs || a.name.localeCompare(b.name));

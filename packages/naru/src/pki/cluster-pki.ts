@@ -5,6 +5,7 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { addonNames } from '@naru/api';
 import {
+  isKeyPair,
   kubeconfigTls,
   needsRenewal,
   readKubeconfig,
@@ -26,7 +27,7 @@ import {
   type CertificateRequest,
 } from './certificate-authority.ts';
 import { isFromFuture } from './certificate-expiry.ts';
-import { convertKey, isPair, readPem, writePair, writePrivate } from './pem-files.ts';
+import { convertKey, readPem, writePair, writePrivate } from './pem-files.ts';
 import { ensureAuthority, ensureServiceAccountKey } from './root-keys.ts';
 
 /** The names that the certificates must cover. If nodes or members are added later, their certificates are issued then. */
@@ -76,7 +77,7 @@ export async function readIdentity(path: string, preferred: string | undefined):
     const current = await readKubeconfig(path);
     const context = await readKubeconfig(path, { context: preferred }).catch(() => current);
     const { ca = '', cert = '', key = '' } = await kubeconfigTls(path, context);
-    return isPair({ cert, key }) ? { server: context.cluster.server, ca, cert, key } : undefined;
+    return isKeyPair({ cert, key }) ? { server: context.cluster.server, ca, cert, key } : undefined;
   } catch {
     return undefined;
   }
@@ -161,7 +162,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
   };
   const issue = async (path: string, by: CertificateAuthority, request: CertificateRequest): Promise<void> => {
     const [cert, key = ''] = await Promise.all([readPem(`${path}.crt`), readPem(`${path}.key`)]);
-    const isWhole = cert !== undefined && isPair({ cert, key });
+    const isWhole = cert !== undefined && isKeyPair({ cert, key });
     // Check the issuer too, because the CA may have been replaced.
     if (isWhole && !isDue(cert) && by.issued(cert) && matchesRequest(cert, request)) {
       await convertKey(`${path}.key`, key);

@@ -1,5 +1,5 @@
 /** Reads and writes the files that hold certificates and keys. */
-import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { createPrivateKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { encodePrivateKey, writeAllDurably, writeDurably, type KeyPairPem } from '@naru/component';
@@ -14,24 +14,6 @@ export async function readPem(path: string): Promise<string | undefined> {
     if (error.code === 'ENOENT') return undefined;
     throw new RefusedError(`failed to read ${path}: ${error.message}`, { cause: error });
   });
-}
-
-export function parses(parse: () => unknown): boolean {
-  try {
-    parse();
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Whether the certificate and key parse and match. A crash between the two writes can leave them mismatched. */
-export function isPair({ cert, key }: KeyPairPem): boolean {
-  try {
-    return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
-  } catch {
-    return false;
-  }
 }
 
 export async function writePrivate(path: string, text: string): Promise<void> {

@@ -5,11 +5,12 @@
 import { createPrivateKey, createPublicKey, generateKeyPair, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { succeeds } from '@naru/api';
 import { encodePrivateKey, messageOf, parseServiceAccountKey } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { isFromFuture } from './certificate-expiry.ts';
-import { parses, readPem, writePair, writePrivate, writePublic } from './pem-files.ts';
+import { readPem, writePair, writePrivate, writePublic } from './pem-files.ts';
 
 interface AuthorityOptions {
   readonly commonName: string;
@@ -36,8 +37,9 @@ export async function ensureAuthority(path: string, options: AuthorityOptions): 
       `${problem}\nRestore it from a backup, or delete both ${certFile} and ${keyFile} to create a new CA. ` +
         'Certificates signed by the old CA, such as those in copied kubeconfigs and on joined nodes, then stop working.',
     );
-  if (cert === undefined || !parses(() => new X509Certificate(cert))) throw refusal(`${certFile} is ${stateOf(cert)}`);
-  if (key === undefined || !parses(() => createPrivateKey(key))) throw refusal(`${keyFile} is ${stateOf(key)}`);
+  if (cert === undefined || !succeeds(() => new X509Certificate(cert)))
+    throw refusal(`${certFile} is ${stateOf(cert)}`);
+  if (key === undefined || !succeeds(() => createPrivateKey(key))) throw refusal(`${keyFile} is ${stateOf(key)}`);
   const loaded = await CertificateAuthority.load({ cert, key }).catch((error: Error) => {
     throw refusal(`${keyFile}: ${error.message}`);
   });
@@ -66,7 +68,7 @@ export async function ensureServiceAccountKey(dir: string, onRebuilt: (path: str
   const [found, publicKey] = await Promise.all([readPem(keyFile), readPem(publicFile)]);
   const isNew = found === undefined && publicKey === undefined;
   const key = isNew ? await newKey() : found;
-  if (key === undefined || !parses(() => createPrivateKey(key)))
+  if (key === undefined || !succeeds(() => createPrivateKey(key)))
     throw new RefusedError(
       `${keyFile} is ${stateOf(key)}\nRestore it from a backup, or delete both ${keyFile} and ${publicFile} to create a new key. ` +
         'All existing service account tokens then stop working.',
@@ -77,7 +79,7 @@ export async function ensureServiceAccountKey(dir: string, onRebuilt: (path: str
     throw new RefusedError(`${keyFile}: ${messageOf(cause)}`, { cause });
   }
   if (isNew) await writePrivate(keyFile, key);
-  if (publicKey !== undefined && parses(() => createPublicKey(publicKey))) return;
+  if (publicKey !== undefined && succeeds(() => createPublicKey(publicKey))) return;
   await writePublic(publicFile, createPublicKey(key).export({ type: 'spki', format: 'pem' }).toString());
   if (publicKey !== undefined) onRebuilt(publicFile);
 }

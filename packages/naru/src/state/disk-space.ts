@@ -1,6 +1,7 @@
 import { statfsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { attempt } from '@naru/api/attempt';
 import { DiskReserve, fileSystemSize } from '@naru/node';
 
 /** Below this, the store cannot write its largest entry. */
@@ -24,9 +25,5 @@ export const reserveOf = (dataDir: string): DiskReserve => new DiskReserve(join(
 
 /** The size of a directory's file system; 0 if it is unknown. */
 export function diskBytesOf(dir: string): number {
-  try {
-    return fileSystemSize(statfsSync(dir)).capacityBytes;
-  } catch {
-    return 0;
-  }
+  return attempt(() => fileSystemSize(statfsSync(dir)).capacityBytes) ?? 0;
 }

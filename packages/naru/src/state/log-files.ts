@@ -4,6 +4,7 @@ import { chmod, mkdir, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
+import { attempt } from '@naru/api/attempt';
 import { files } from '../spec/data-dir-layout.ts';
 
 /** The name of a detached supervisor's own log. */
@@ -18,11 +19,7 @@ export const logFileOf = (dataDir: string, name: string): string => join(dataDir
 
 /** 0 if the log cannot be read. */
 export function logSize(path: string): number {
-  try {
-    return statSync(path).size;
-  } catch {
-    return 0;
-  }
+  return attempt(() => statSync(path).size) ?? 0;
 }
 
 /** Creates the log directory. An existing one may be readable by other users, although the logs have the dashboard's token. */

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { succeeds } from '@naru/api';
 import {
   checkTls,
   DynamicTls,
@@ -13,7 +14,6 @@ import {
 } from '@naru/component';
 import { damagedCredentials, NotRunningError, RefusedError } from '../base/errors.ts';
 import { storeTlsFiles } from '../machine/control-plane-processes.ts';
-import { parses } from '../pki/pem-files.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import type { ClusterOptions, EtcdOptions } from '../spec/options.ts';
 import type { MemberEndpoint } from '../store/store-admin.ts';
@@ -66,7 +66,7 @@ export async function watchCredentials(
     if (error.code === 'EACCES') throw new RefusedError(error.message, { cause: error });
     return undefined;
   });
-  if (admin?.cert === undefined || !parses(() => checkTls(admin))) throw damagedCredentials(kubeconfig);
+  if (admin?.cert === undefined || !succeeds(() => checkTls(admin))) throw damagedCredentials(kubeconfig);
   const cluster = new DynamicTls(admin, readAdmin);
   const store = await openStoreFiles(storeTlsFiles(pki, etcd), { isOwn: etcd === undefined });
   for (const each of [cluster, store]) void each.follow({ clock: systemClock, logger: silentLogger() }, signal);

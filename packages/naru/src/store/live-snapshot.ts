@@ -1,6 +1,6 @@
 /** Streams a snapshot from a running store, either kv-raft or etcd. */
 import { createHash } from 'node:crypto';
-import { messageOf, timeoutSignal } from '@naru/component';
+import { messageOf, resolves, timeoutSignal } from '@naru/component';
 import { request, type Dispatcher } from 'undici';
 import { RefusedError } from '../base/errors.ts';
 
@@ -50,10 +50,7 @@ async function probe(member: Member, dispatcher: Dispatcher): Promise<LiveMember
   };
   const [status, isUpToDate] = await Promise.all([
     ask('maintenance/status', {}),
-    ask('kv/range', { key: 'AA==', count_only: true }).then(
-      () => true,
-      () => false,
-    ),
+    resolves(ask('kv/range', { key: 'AA==', count_only: true })),
   ]);
   const { header, errors = [] } = status as Status;
   const isCorrupt = errors.some((each) => each.includes(`memberID:${header.member_id} `) && each.includes('CORRUPT'));

@@ -1,3 +1,4 @@
+import { attempt } from '@naru/api/attempt';
 import { CorruptObjectError } from '../../storage/corrupt-object.ts';
 import { scanRange, type RangeItem } from '../../storage/range-scan.ts';
 import type { AllocationStore } from './allocation-store.ts';
@@ -133,11 +134,7 @@ export class NumberAllocator {
   /** An unreadable allocation has no known owner, so it stays taken. */
   #ownerOf(value: RangeItem['value']): Owner | undefined {
     if (value instanceof CorruptObjectError) return undefined;
-    try {
-      return this.#options.ownerOf(value) ?? undefined;
-    } catch {
-      return undefined;
-    }
+    return attempt(() => this.#options.ownerOf(value)) ?? undefined;
   }
 
   #key(number: string): string {

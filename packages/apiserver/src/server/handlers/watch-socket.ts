@@ -1,7 +1,7 @@
 /** Watches over WebSocket, as fabric8's Java client and browsers open them. Each event is one message. */
 import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
-import { newBadRequest, newStatusError } from '@naru/api';
+import { attempt, newBadRequest, newStatusError } from '@naru/api';
 import type { HttpRequest } from '@naru/component/http2';
 import { acceptWebSocket, handshakeProblem, isWebSocketRequest, offeredProtocols } from '@naru/component/web-socket';
 import { FRAME_HEAD_BYTES } from '../../protobuf/protobuf-codec.ts';
@@ -20,11 +20,7 @@ type Request = Pick<HttpRequest, 'method' | 'url' | 'headers'>;
 export function isWebSocketWatch(request: Request): boolean {
   if (!isWebSocketRequest(request)) return false;
   const { path, query } = splitUrl(request.url ?? '');
-  try {
-    return requestInfoOf('GET', path, query).verb === 'watch';
-  } catch {
-    return false;
-  }
+  return attempt(() => requestInfoOf('GET', path, query).verb === 'watch') ?? false;
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Content negotiation by the Accept header. */
-import { BoundedMap, getOrInsert, newStatusError } from '@naru/api';
+import { attempt, BoundedMap, getOrInsert, newStatusError } from '@naru/api';
 import { protobufType } from './object-body.ts';
 
 /** A response format. `as` selects the object itself, or meta.k8s.io's Table or PartialObjectMetadata(List). */
@@ -47,11 +47,7 @@ export class Negotiator {
 
   /** The encoding of an error for a request that has not reached its handler. JSON if none is acceptable. */
   errorEncoding(accept: string | undefined): MediaType['encoding'] {
-    try {
-      return this.choose(accept).encoding;
-    } catch {
-      return 'json';
-    }
+    return attempt(() => this.choose(accept).encoding) ?? 'json';
   }
 }
 

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Pod } from '@naru/api';
-import { formatHostPort, relaySockets, type HostPort } from '@naru/component';
+import { connects, formatHostPort, relaySockets, type HostPort } from '@naru/component';
 import { until } from '@naru/component/poll';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { ClusterError } from '@naru/testing-core';
@@ -13,15 +13,7 @@ import type { Namespaces } from './namespaces.ts';
 const RELEASE_MS = 1000;
 const HANDSHAKE_MS_MAX = 1000;
 
-async function isListening(port: number): Promise<boolean> {
-  const socket = connect({ host: LOOPBACK, port });
-  return await once(socket, 'connect')
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.destroy());
-}
+const isListening = async (port: number): Promise<boolean> => await connects(connect({ host: LOOPBACK, port }));
 
 /** Leads the API server's calls and the probes to the process, and the process to the fault proxy. */
 export class PodNetwork implements Disposable {

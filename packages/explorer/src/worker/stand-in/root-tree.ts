@@ -14,6 +14,7 @@ import {
   type Dirent,
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
+import { attempt } from '@naru/api/attempt';
 import { isWithin, removeTree } from '@naru/node';
 
 export interface Bind {
@@ -42,24 +43,15 @@ export const realPathOf = (path: string): string =>
 export const isDirectory = (path: string): boolean | undefined =>
   existsSync(path) ? statSync(path).isDirectory() : undefined;
 
-/** An unreadable directory counts as empty, and a link that has just been removed as absent. */
-function orNothing<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
-}
-
 const entriesOf = (directory: string): readonly Dirent[] =>
-  orNothing(() => readdirSync(directory, { withFileTypes: true })) ?? [];
+  attempt(() => readdirSync(directory, { withFileTypes: true })) ?? [];
 
 /** A directory, a file, or the target of a symbolic link. */
 type Shape = 'directory' | 'file' | { readonly link: string | undefined };
 
 const shapeOf = (entry: Dirent): Shape =>
   entry.isSymbolicLink()
-    ? { link: orNothing(() => readlinkSync(join(entry.parentPath, entry.name))) }
+    ? { link: attempt(() => readlinkSync(join(entry.parentPath, entry.name))) }
     : entry.isDirectory()
       ? 'directory'
       : 'file';

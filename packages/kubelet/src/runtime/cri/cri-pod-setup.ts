@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { runtimeClasses, type Pod, type Stored } from '@naru/api';
 import type { Client } from '@naru/client';
+import { unlessAborted } from '@naru/component';
 import { isAppArmorEnabled } from '@naru/node';
-import { unlessAborted } from '../../abort.ts';
 import { StartError } from '../../errors.ts';
 import { refuseAppArmor, type Refusal } from '../../plan/admit.ts';
 import { hasLimits } from '../../plan/linux-resources.ts';

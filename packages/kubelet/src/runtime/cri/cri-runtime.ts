@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { familyOf, findOfFamily, ipFamilyNames } from '@naru/api';
-import { messageOf, type Clock, type Logger } from '@naru/component';
+import { concurrencyLimit, messageOf, type Clock, type Logger } from '@naru/component';
 import { ignoreNotFound, RuntimeError } from '../../errors.ts';
 import { presentLogPath } from '../../log/log-path.ts';
 import {
@@ -30,7 +30,6 @@ import {
 import type { CriClient } from './cri-client.ts';
 import { containerStatsOf, sandboxStatsOf, type ContainerStatsMessage, type SandboxStatsMessage } from './cri-stats.ts';
 import { sandboxMessage } from './sandbox-message.ts';
-import { concurrencyLimit } from '../../concurrency-limit.ts';
 import { portForwardProtocol } from '../../streaming/port-forward.ts';
 import { attachByUrl, execByUrl, forwardByUrl, upgradeByUrl } from './stream-client.ts';
 

@@ -1,9 +1,9 @@
-import { closeSync, constants, readFileSync, readSync } from 'node:fs';
+import { closeSync, constants, openSync, readFileSync, readSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
+import { attempt } from '@naru/api/attempt';
 import type { LogStream } from '../../log/cri-log.ts';
-import { tryOpen } from '../../log/try-open.ts';
 import { filledSegments, segmentPath, sizeOf, type SegmentReader } from './log-pump.ts';
 
 const READ_BYTES = 64 * 1024;
@@ -27,7 +27,7 @@ export interface AttachmentOptions {
 /** Opens the container's stdin; undefined if it has none or has closed it. */
 export function openInput({ dir, stdinOnce }: AttachmentOptions): Writable | undefined {
   // With O_NONBLOCK, opening a FIFO that has no reader fails instead of blocking.
-  const fd = tryOpen(join(dir, 'stdin.pipe'), constants.O_WRONLY | constants.O_NONBLOCK);
+  const fd = attempt(() => openSync(join(dir, 'stdin.pipe'), constants.O_WRONLY | constants.O_NONBLOCK));
   if (fd === undefined) return undefined;
   const input = new Socket({ fd, readable: false, writable: true });
   // The process may exit before it has read all input.
@@ -63,7 +63,7 @@ export async function* readOutput(
       // only once the status shows the exit, which a client reads next.
       const hasExited = !isRunning();
       const next = filledSegments(dir, stream).find((each) => each > reader.segment);
-      fd ??= tryOpen(segmentPath(dir, stream, reader.segment));
+      fd ??= attempt(() => openSync(segmentPath(dir, stream, reader.segment), 'r'));
       const buffer = Buffer.allocUnsafe(READ_BYTES);
       const length = fd === undefined ? 0 : readSync(fd, buffer, 0, READ_BYTES, offset);
       if (length > 0) {

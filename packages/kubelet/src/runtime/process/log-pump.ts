@@ -14,9 +14,9 @@ import {
   writeSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { attempt } from '@naru/api/attempt';
 import type { Logger } from '@naru/component';
 import { encodeLogEntries, type LogStream } from '../../log/cri-log.ts';
-import { tryOpen } from '../../log/try-open.ts';
 
 /** The byte limit per call, so that a container with endless output cannot block the event loop. */
 const PUMP_BYTES_MAX = 128 * 1024;
@@ -258,7 +258,7 @@ function firstLineOf(path: string): Buffer {
 }
 
 function readChunk(path: string, offset: number): { readonly bytes: Buffer; readonly timeMs: number } | undefined {
-  const fd = tryOpen(path);
+  const fd = attempt(() => openSync(path, 'r'));
   // The shim has not created this segment yet.
   if (fd === undefined) return undefined;
   try {

@@ -1,6 +1,5 @@
-import { realTime, type Clock } from '@naru/component';
+import { realTime, unlessAborted, type Clock } from '@naru/component';
 import { mountsAt, unmountTree } from '@naru/node';
-import { unlessAborted } from '../../abort.ts';
 import { OperationQueue } from '../../operation-queue.ts';
 import { mountCalls, runCall, type VolumeCalls } from '../calls/volume-calls.ts';
 import { CallQueues, type CallOptions } from './call-queues.ts';

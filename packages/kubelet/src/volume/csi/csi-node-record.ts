@@ -9,8 +9,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { Controller, unlessGone, type Client } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
-import { concurrencyLimit } from '../../concurrency-limit.ts';
+import { concurrencyLimit, type Clock, type Logger } from '@naru/component';
 import type { CsiNodeInfo } from './csi-driver.ts';
 
 const NODE_ID_ANNOTATION = 'csi.volume.kubernetes.io/nodeid';

@@ -1,6 +1,15 @@
 import { createHash } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
-import { csiDrivers, formatTime, secrets, volumeAttachments, type CSIDriver, type Pod, type Stored } from '@naru/api';
+import {
+  csiDrivers,
+  formatTime,
+  secrets,
+  succeeds,
+  volumeAttachments,
+  type CSIDriver,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import { unlessGone, type Client, type EventRecorder } from '@naru/client';
 import { messageOf, type Clock, type Logger } from '@naru/component';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
@@ -287,12 +296,7 @@ export class CsiPlugin {
    */
   #wasUndone(error: unknown, directory: string, mountPoint: string): boolean {
     if (!isFinalError(error) || !this.#unconfirmed.delete(mountPoint)) return false;
-    try {
-      removeRecord(directory, mountPoint);
-      return true;
-    } catch {
-      return false;
-    }
+    return succeeds(() => removeRecord(directory, mountPoint));
   }
 
   #addMount(target: Target, volume: VolumeIdentity | undefined): void {

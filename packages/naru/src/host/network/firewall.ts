@@ -2,6 +2,7 @@
  * Adds and removes the host's iptables rules. Each rule carries its owner's name as a comment, so that it can be removed later.
  */
 import type { IpFamilyName } from '@naru/api';
+import { resolves } from '@naru/component';
 import { runProgram } from '@naru/node';
 
 export const iptablesOf = { IPv4: 'iptables', IPv6: 'ip6tables' } as const satisfies Record<IpFamilyName, string>;
@@ -31,10 +32,7 @@ async function hasAll(family: IpFamilyName, rules: readonly Rule[], name: string
     'COMMIT',
   ]);
   const input = `${lines.join('\n')}\n`;
-  return await runProgram(`${iptablesOf[family]}-restore`, ['-w', '5', '--noflush'], { input }).then(
-    () => true,
-    () => false,
-  );
+  return await resolves(runProgram(`${iptablesOf[family]}-restore`, ['-w', '5', '--noflush'], { input }));
 }
 
 /** Inserts each rule at the top of its chain, unless it already exists. @returns whether any was missing */

@@ -2,7 +2,7 @@
  * Finds the firewalls that naru's iptables rules cannot open. A packet must pass every nftables table, so firewalld or Debian's
  * nftables service can drop what naru has accepted. Their tables are the administrator's, and naru does not change them.
  */
-import type { HostPort } from '@naru/component';
+import { resolves, type HostPort } from '@naru/component';
 import { runProgram } from '@naru/node';
 import { namespaceFile } from '../../spec/container-network.ts';
 
@@ -89,10 +89,7 @@ export const describeBlockedInput = (device: string, { host, port }: HostPort): 
 export async function isBlockedFrom(namespace: string, { host, port }: HostPort): Promise<boolean> {
   const script = `setTimeout(process.exit, ${PROBE_TIMEOUT_MS}, 1); net.connect(${port}, '${host}', process.exit)`;
   const connects = async (file: string): Promise<boolean> =>
-    await runProgram('nsenter', [`--net=${file}`, process.execPath, '--eval', script]).then(
-      () => true,
-      () => false,
-    );
+    await resolves(runProgram('nsenter', [`--net=${file}`, process.execPath, '--eval', script]));
   const inNode = namespaceFile(namespace);
   // The second attempt rules out a server that has only just started.
   return !(await connects(inNode)) && (await connects('/proc/self/ns/net')) && !(await connects(inNode));

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { closeSync } from 'node:fs';
 import { join } from 'node:path';
 import { openLog } from '@naru/component';
+import { describeExit } from '@naru/node';
 import { flagValue, type ProcessSpec } from '../../spec/process-spec.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
 
@@ -78,13 +79,10 @@ export class NodeCleanup {
     };
     limit();
     this.#listeners.add(shorten);
-    const failure = await new Promise<string | undefined>((resolve) => {
-      child.once('error', ({ message }) => resolve(message));
-      child.once('close', (code, signal) => resolve(code === 0 ? undefined : (signal ?? `exit status ${code}`)));
-    });
+    const exit = await describeExit(child, 'close');
     this.#listeners.delete(shorten);
     clearTimeout(timer);
-    if (failure !== undefined && errors.length === 0) errors.push(`kubelet --cleanup failed: ${failure}`);
+    if (child.exitCode !== 0 && errors.length === 0) errors.push(`kubelet --cleanup failed: ${exit}`);
     return errors.map((each) => `${kubelet.node ?? kubelet.name}: ${each}`);
   }
 }

@@ -1,7 +1,6 @@
 /** Handles the other control-plane machines when a restore replaces their store. */
-import { once } from 'node:events';
 import { connect } from 'node:tls';
-import { timeoutSignal } from '@naru/component';
+import { connects, timeoutSignal } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import { addressesOf } from '../../host/host-addresses.ts';
 import type { StoreMark } from '../../spec/agreement.ts';
@@ -18,16 +17,8 @@ const FORMER_MS = 30 * 86_400_000;
 /** Whether the URL is served with a certificate from one of these CAs. That needs no credentials or quorum. */
 async function isServed(url: string, ca: readonly string[]): Promise<boolean> {
   const { hostname: host, port } = new URL(url);
-  const socket = connect({ host, port: Number(port), ca: [...ca], allowPartialTrustChain: true }).on(
-    'error',
-    () => undefined,
-  );
-  return await once(socket, 'secureConnect', { signal: timeoutSignal(CONNECT_TIMEOUT_MS) })
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.destroy());
+  const socket = connect({ host, port: Number(port), ca: [...ca], allowPartialTrustChain: true });
+  return await connects(socket, { event: 'secureConnect', signal: timeoutSignal(CONNECT_TIMEOUT_MS) });
 }
 
 /** The distinct machines, without this host. */

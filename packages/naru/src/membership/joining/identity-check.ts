@@ -1,8 +1,9 @@
 import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
+import { succeeds } from '@naru/api';
 import { readKubeconfig } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
-import { parses, readPem } from '../../pki/pem-files.ts';
+import { readPem } from '../../pki/pem-files.ts';
 import { identityFiles, type JoinOptions } from '../../spec/join-options.ts';
 
 /**
@@ -16,7 +17,7 @@ export async function checkIdentityFiles({ dataDir, server }: JoinOptions): Prom
         `\`naru token create\` prints the command (\`naru join ${server} --token …\`).`,
     );
   const ca = await readPem(join(dataDir, identityFiles.authority));
-  if (!parses(() => new X509Certificate(ca ?? ''))) throw refusal(identityFiles.authority);
+  if (!succeeds(() => new X509Certificate(ca ?? ''))) throw refusal(identityFiles.authority);
   await readKubeconfig(join(dataDir, identityFiles.kubeProxy)).catch(() => {
     throw refusal(identityFiles.kubeProxy);
   });

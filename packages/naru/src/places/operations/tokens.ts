@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { formatTime, parseTime, secrets, secretTypes, type Secret } from '@naru/api';
+import { formatTime, parseTime, secrets, secretTypes, succeeds, type Secret } from '@naru/api';
 import type { RestClient } from '@naru/client';
 import { newKubeconfig, UsageError } from '@naru/component';
 import { until } from '@naru/component/poll';
@@ -22,7 +22,7 @@ import {
   type ManagedObject,
 } from '../../membership/joining/cluster-objects.ts';
 import { caCertHash } from '../../membership/joining/discovery.ts';
-import { parses, readPem } from '../../pki/pem-files.ts';
+import { readPem } from '../../pki/pem-files.ts';
 import { adminClient } from '../../state/admin-client.ts';
 import type { TokenRequest } from '../backend.ts';
 
@@ -92,7 +92,7 @@ export async function createToken(
 ): Promise<void> {
   await using client = await adminClient(context.dataDir, controlPlane === undefined ? server : undefined);
   const ca = (await readPem(join(pki, 'ca.crt'))) ?? '';
-  if (!parses(() => caCertHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
+  if (!succeeds(() => caCertHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
   const kubeconfig = newKubeconfig({ cluster: '' }, { server, tls: { ca } });
   const toOpen = forControlPlane ? controlPlane : undefined;
   if (toOpen !== undefined) await openControlPlane(toOpen, new URL(server).hostname, client);

@@ -4,6 +4,7 @@
  */
 import { statSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { attempt } from '@naru/api/attempt';
 import { environmentOf, processIds, readProcessLink, sendSignal } from '@naru/node/processes';
 import { NotRunningError } from '../../base/errors.ts';
 import { processStartTime } from '../../host/processes/process-table.ts';
@@ -35,11 +36,7 @@ export const namespaceOf = (pid: number, type: string): string | undefined =>
   readProcessLink(pid, `ns/${type}`) || undefined;
 
 function ownerOf(pid: number): number | undefined {
-  try {
-    return statSync(`/proc/${pid}`).uid;
-  } catch {
-    return undefined;
-  }
+  return attempt(() => statSync(`/proc/${pid}`).uid);
 }
 
 /** The cluster's processes, oldest first. */

@@ -1,5 +1,6 @@
 import { existsSync, statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { resolves } from '@naru/component';
 import { Client, type Dispatcher } from 'undici';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import type { Successor } from '../handover.ts';
@@ -25,10 +26,7 @@ export class ControlClient {
 
   /** Whether a supervisor answers in time. */
   async isRunning(timeoutMs = REQUEST_TIMEOUT_MS): Promise<boolean> {
-    return await this.status(timeoutMs).then(
-      () => true,
-      () => false,
-    );
+    return await resolves(this.status(timeoutMs));
   }
 
   /** See `HealthWatch.diagnose`. Empty if the request fails. */

@@ -3,6 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { openLog } from '@naru/component';
+import { describeExit } from '@naru/node';
 import { sendSignal } from '@naru/node/processes';
 import { isRunning, zombieStatus, type ProcessRecord } from '../../host/processes/process-table.ts';
 
@@ -48,10 +49,7 @@ export function spawnLogged({ command, env, cwd, logFile, hasIpc = false }: Spaw
 export function childHandle(child: ChildProcess): ProcessHandle {
   return {
     pid: child.pid,
-    exited: new Promise((resolve) => {
-      child.once('exit', (code, signal) => resolve(signal ?? `exit status ${code}`));
-      child.once('error', (error) => resolve(error.message));
-    }),
+    exited: describeExit(child, 'exit'),
     kill: (signal) => child.kill(signal),
     unref: () => child.unref(),
   };

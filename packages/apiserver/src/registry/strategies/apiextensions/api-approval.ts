@@ -2,7 +2,7 @@
  * CRDs in the protected k8s.io and kubernetes.io groups need an API approval annotation
  * (k8s.io/apiextensions-apiserver/pkg/controller/apiapproval).
  */
-import { fieldInvalid, fieldRequired, type CustomResourceDefinition, type FieldError } from '@naru/api';
+import { attempt, fieldInvalid, fieldRequired, type CustomResourceDefinition, type FieldError } from '@naru/api';
 
 const annotation = 'api-approved.kubernetes.io';
 const reference = 'see https://github.com/kubernetes/enhancements/pull/1111';
@@ -16,11 +16,7 @@ interface ApprovalCondition {
 }
 
 function isUrl(text: string): boolean {
-  try {
-    return new URL(text).host !== '';
-  } catch {
-    return false;
-  }
+  return attempt(() => new URL(text).host !== '') ?? false;
 }
 
 /** The CRD's API approval condition, or undefined if its group is not protected. */

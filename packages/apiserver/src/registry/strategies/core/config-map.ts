@@ -6,6 +6,7 @@ import {
   pushAll,
   secretTypes,
   semanticDeepEqual,
+  succeeds,
   wellKnownAnnotations,
   type FieldError,
   type Secret,
@@ -98,12 +99,7 @@ function validateSecret(object: UnstructuredObject): FieldError[] {
 }
 
 function isJson(base64: string): boolean {
-  try {
-    JSON.parse(Buffer.from(base64, 'base64').toString());
-    return true;
-  } catch {
-    return false;
-  }
+  return succeeds(() => JSON.parse(Buffer.from(base64, 'base64').toString()));
 }
 
 export const secretStrategy: Strategy<Secret> = {
