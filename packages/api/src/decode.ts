@@ -5,7 +5,7 @@
  *
  * This runs on every write, so decoders are compiled once per model and modify the value in place.
  */
-import { isJsonObject } from './json.ts';
+import { isJsonObject, jsonTypeOf } from './json.ts';
 import { isJsonNumber, LargeInteger } from './int64.ts';
 import { base64Error, timeError } from './decode-scalars.ts';
 import { canonicalQuantity, QuantityError } from './quantity.ts';
@@ -43,7 +43,7 @@ class Context {
     const fields = this.path.filter((each) => typeof each === 'string' && !each.startsWith(MAP_KEY));
     if (field !== undefined) fields.push(field);
     const where = fields.length === 0 ? 'Go value' : `Go struct field ${owner}.${fields.join('.')}`;
-    this.error = `json: cannot unmarshal ${describe(value)} into ${where} of type ${goType}`;
+    this.error = `json: cannot unmarshal ${jsonTypeOf(value)} into ${where} of type ${goType}`;
   }
 
   unknownField(key: string): void {
@@ -68,13 +68,6 @@ interface CompiledField {
 interface CompiledModel {
   readonly goName: string;
   readonly fields: ReadonlyMap<string, CompiledField>;
-}
-
-/** The name of a value's JSON type in encoding/json's errors. */
-function describe(value: unknown): string {
-  if (Array.isArray(value)) return 'array';
-  if (typeof value === 'boolean') return 'bool';
-  return isJsonNumber(value) ? 'number' : typeof value;
 }
 
 /** The Go type name of a definition, such as `v1.PodSpec`. */
@@ -154,7 +147,7 @@ function decodeTime(type: 'Time' | 'MicroTime'): Decode {
   const stored = type === 'Time' ? canonicalTime : canonicalMicroTime;
   return (value, context) => {
     if (typeof value !== 'string') {
-      context.fail(`json: cannot unmarshal ${describe(value)} into Go value of type string`);
+      context.fail(`json: cannot unmarshal ${jsonTypeOf(value)} into Go value of type string`);
       return value;
     }
     if (stored.test(value)) return value;
@@ -167,7 +160,7 @@ function decodeTime(type: 'Time' | 'MicroTime'): Decode {
 function decodeIntOrString(value: unknown, context: Context): unknown {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' && (value | 0) === value) return value;
-  const text = isJsonNumber(value) ? `number ${String(value)}` : describe(value);
+  const text = isJsonNumber(value) ? `number ${String(value)}` : jsonTypeOf(value);
   context.fail(`json: cannot unmarshal ${text} into Go value of type int32`);
   return value;
 }

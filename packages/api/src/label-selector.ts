@@ -349,7 +349,7 @@ export function parseLabelSelector(text: string): Selector {
   }
 }
 
-const objectOperators: Readonly<Record<string, LabelOperator>> = {
+export const labelOperators: Readonly<Record<string, LabelOperator>> = {
   In: 'in',
   NotIn: 'notin',
   Exists: 'exists',
@@ -366,7 +366,7 @@ export function labelSelectorFrom(selector: LabelSelector | undefined): Selector
     newLabelRequirement({ key, operator: '=', values: [value] }),
   );
   for (const { key, operator: name, values } of selector.matchExpressions ?? []) {
-    const operator = objectOperators[name];
+    const operator = labelOperators[name];
     if (operator === undefined) throw newBadRequest(`${JSON.stringify(name)} is not a valid label selector operator`);
     requirements.push(newLabelRequirement({ key, operator, values: values ?? [] }));
   }

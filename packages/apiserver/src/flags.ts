@@ -10,6 +10,7 @@ import {
   parseFeatureGates,
   pemBlocks,
   readAsciiText,
+  readKeyPairFlags,
   readTlsFlags,
   tlsPolicyFlags,
   tlsPolicyOf,
@@ -405,8 +406,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
   const gates = parseFeatureGates(flags['feature-gates']);
   const etcdTls = await readTls(flags, { ca: 'etcd-cafile', cert: 'etcd-certfile', key: 'etcd-keyfile' });
   for (const url of flags['etcd-servers'])
-    if (!/^https?:\/\/[^/]+/u.test(url))
-      throw new UsageError(`invalid argument ${JSON.stringify(url)} for "--etcd-servers" flag: must be a URL`);
+    if (!/^https?:\/\/[^/]+/u.test(url)) throw invalidArgument('etcd-servers', url, 'must be a URL');
   const signingKey = await readOptional('service-account-signing-key-file', flags['service-account-signing-key-file']);
   const keys = await Promise.all(
     flags['service-account-key-file'].map(async (path) => (await readOptional('service-account-key-file', path)) ?? ''),
@@ -478,7 +478,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
       connectTimeoutMs: flags['kubelet-timeout'],
     },
     aggregator: {
-      certificate: await readKeyPair(flags, 'proxy-client-cert-file', 'proxy-client-key-file'),
+      certificate: await readKeyPairFlags(flags, 'proxy-client-cert-file', 'proxy-client-key-file'),
       endpointRouting: flags['enable-aggregator-routing'],
     },
     audit: await readAudit(flags),
@@ -506,18 +506,6 @@ async function readTls<Flag extends string>(
 ): Promise<DynamicTls | undefined> {
   const tls = await readTlsFlags(flags, names);
   return Object.keys(tls.current).length === 0 ? undefined : tls;
-}
-
-/** Reads a certificate and its key, which must be given together. @throws UsageError with the flag's name. */
-async function readKeyPair(
-  flags: ApiserverFlags,
-  certFlag: 'tls-cert-file' | 'proxy-client-cert-file',
-  keyFlag: 'tls-private-key-file' | 'proxy-client-key-file',
-): Promise<DynamicTls | undefined> {
-  const tls = await readTls(flags, { cert: certFlag, key: keyFlag });
-  if (tls !== undefined && (tls.current.cert === undefined || tls.current.key === undefined))
-    throw new UsageError(`--${certFlag} and --${keyFlag} must be given together`);
-  return tls;
 }
 
 function priorityAndFairnessOf(flags: ApiserverFlags): boolean {
@@ -579,7 +567,8 @@ async function readAudit(flags: ApiserverFlags): Promise<ApiserverConfig['audit'
 }
 
 async function readServerTls(flags: ApiserverFlags): Promise<ApiserverConfig['tls']> {
-  const certificate = (await readKeyPair(flags, 'tls-cert-file', 'tls-private-key-file')) ?? (await readCertDir(flags));
+  const certificate =
+    (await readKeyPairFlags(flags, 'tls-cert-file', 'tls-private-key-file')) ?? (await readCertDir(flags));
   if (certificate === undefined) {
     const [name] = [
       ...changedFlags(tlsPolicyFlags, flags),

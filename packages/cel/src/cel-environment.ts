@@ -1,4 +1,5 @@
 /** The Kubernetes CEL environment: the standard library plus the extensions of k8s.io/apiserver/pkg/cel/library. */
+import { getOrInsert } from '@naru/api';
 import { Environment } from '@marcbachmann/cel-js';
 import { registerAuthorizerFunctions } from './authorizer-functions.ts';
 import { registerConversions } from './conversions.ts';
@@ -65,7 +66,5 @@ const shared = new Map<string, Environment>();
  */
 export function sharedEnvironment(variables: readonly string[]): Environment {
   const key = variables.join();
-  const environment = shared.get(key) ?? celEnvironment(variables);
-  shared.set(key, environment);
-  return environment;
+  return getOrInsert(shared, key, () => celEnvironment(variables));
 }

@@ -31,12 +31,7 @@ export { LeaderElector, newLeaderElectionClient } from './leader-elector.ts';
 export { listAll, listPages } from './list-pages.ts';
 export { RestClient, type RestClientOptions } from './rest-client.ts';
 export { serveSecurely, type SecureServingOptions } from './secure-serving.ts';
-export {
-  healthServingOf,
-  secureServingFlags,
-  servingCertificateFlags,
-  servingCertificateOf,
-} from './secure-serving-flags.ts';
+export { healthServingOf, secureServingFlags, servingCertificateFlags } from './secure-serving-flags.ts';
 export { SelectorCache } from './selector-cache.ts';
 export { ServicePublisher } from './service-publisher.ts';
 export {

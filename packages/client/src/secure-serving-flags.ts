@@ -3,6 +3,7 @@ import { isIP } from 'node:net';
 import {
   invalidArgument,
   parseBindAddress,
+  readKeyPairFlags,
   readTlsFlags,
   realTime,
   UsageError,
@@ -125,21 +126,11 @@ async function readFlag<T>(
   }
 }
 
-/** Reads the files of `servingCertificateFlags`; undefined if they are unset. @throws UsageError */
-export async function servingCertificateOf(
-  values: FlagValues<typeof servingCertificateFlags>,
-): Promise<DynamicTls | undefined> {
-  const { 'tls-cert-file': certFile = '', 'tls-private-key-file': key = '' } = values;
-  if ((certFile === '') !== (key === ''))
-    throw new UsageError('--tls-cert-file and --tls-private-key-file must be set together');
-  return key === '' ? undefined : await readTlsFlags(values, { cert: 'tls-cert-file', key: 'tls-private-key-file' });
-}
-
 async function servingCertificate(
   values: Values,
   { name, now }: { readonly name: string; readonly now: () => number },
 ): Promise<DynamicTls> {
-  const given = await servingCertificateOf(values);
+  const given = await readKeyPairFlags(values, 'tls-cert-file', 'tls-private-key-file');
   if (given !== undefined) return given;
   const { renewingCertificate, storedServingCertificate } = await import('@naru/component/self-signed-certificate');
   const subject = { commonName: 'localhost', dnsNames: ['localhost'], ipAddresses: ['127.0.0.1'], nowMs: now() };

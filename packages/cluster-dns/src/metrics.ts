@@ -1,3 +1,4 @@
+import { getOrInsert } from '@naru/api';
 import { PlainHistogram, registerPlainHistograms, registerPlainValues, type Registry } from '@naru/component';
 import type { Protocol } from './forwarder.ts';
 import { rcodes, recordTypes } from './message/resource-record.ts';
@@ -122,11 +123,7 @@ export class DnsMetrics {
     exchange: { readonly protocol: Protocol; readonly message: Buffer; readonly answer: Buffer; readonly ms: number },
   ): void {
     const { protocol, message, answer, ms } = exchange;
-    let stats = this.#zones.get(zone);
-    if (stats === undefined) {
-      stats = new ZoneStats();
-      this.#zones.set(zone, stats);
-    }
+    const stats = getOrInsert(this.#zones, zone, () => new ZoneStats());
     const { requestsByType, requestSizes, responseSizes } = stats.protocols[protocol];
     increment(requestsByType, typeNames.has(type) ? type : OTHER_TYPE);
     increment(stats.responsesByCode, answer.readUInt16BE(2) & 0xf);

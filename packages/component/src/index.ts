@@ -78,13 +78,13 @@ export {
   type TlsFiles,
   type TlsMaterial,
 } from './pki/tls.ts';
-export { readTlsFlags } from './pki/tls-flags.ts';
+export { readKeyPairFlags, readTlsFlags } from './pki/tls-flags.ts';
 export { defaultTlsPolicy, tlsPolicyFlags, tlsPolicyOf, type TlsPolicy } from './pki/tls-policy.ts';
 export { TokenFile } from './pki/token-file.ts';
 export { collectGarbage, collectStartupGarbage } from './process/collect-garbage.ts';
 export { systemEnvironment, type Environment } from './process/environment.ts';
 export { featureGateFlags, parseFeatureGates, warnOfIgnoredGates } from './process/feature-gates.ts';
-export { invalidArgument, parseBindAddress, parseCidrFlag, parseIpFlag } from './process/flag-values.ts';
+export { parseBindAddress, parseCidrFlag, parseIpFlag } from './process/flag-values.ts';
 export {
   blameFlag,
   blameFlagAsync,
@@ -93,6 +93,7 @@ export {
   givenFlags,
   helpText,
   parseDuration,
+  invalidArgument,
   parseFlags,
   splitCommandLine,
   UsageError,

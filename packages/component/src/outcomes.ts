@@ -1,5 +1,5 @@
 /** Waits for the outcome of other work. */
-import { once } from 'node:events';
+import { addAbortListener, once } from 'node:events';
 import type { Socket } from 'node:net';
 
 export const resolves = async (work: Promise<unknown>): Promise<boolean> =>
@@ -22,12 +22,7 @@ export async function connects(socket: Socket, { event = 'connect', ...options }
 /** Settles like `work`, or rejects with the signal's reason if it aborts first. It does not cancel `work`. */
 export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   const aborted = Promise.withResolvers<never>();
-  const abort = (): void => aborted.reject(signal.reason);
-  if (signal.aborted) abort();
-  else signal.addEventListener('abort', abort, { once: true });
-  try {
-    return await Promise.race([aborted.promise, work]);
-  } finally {
-    signal.removeEventListener('abort', abort);
-  }
+  if (signal.aborted) aborted.reject(signal.reason);
+  using _ = addAbortListener(signal, () => aborted.reject(signal.reason));
+  return await Promise.race([aborted.promise, work]);
 }

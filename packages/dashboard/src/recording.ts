@@ -1,5 +1,5 @@
 /** Everything that the dashboard observes. A recording exists only while a page is open. */
-import { allContainers, namespaceOf, type Pod, type ResourceList, type Stored } from '@naru/api';
+import { allContainers, getOrInsert, namespaceOf, type Pod, type ResourceList, type Stored } from '@naru/api';
 import type { Client, RestClientOptions } from '@naru/client';
 import type { Environment } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
@@ -118,8 +118,7 @@ export class Recording implements AsyncDisposable {
       const { type = '', reason = '', message = '', series, count = series?.count ?? 1 } = event;
       return { atMs: eventTimeMs(event), type, reason, message, count };
     });
-    const yaml = this.#yaml.get(object) ?? yamlOf(object);
-    this.#yaml.set(object, yaml);
+    const yaml = getOrInsert(this.#yaml, object, () => yamlOf(object));
     return {
       yaml,
       events: events.toSorted((a, b) => a.atMs - b.atMs).slice(-EVENTS_SHOWN_MAX),

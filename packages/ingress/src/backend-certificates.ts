@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import type { ConfigMap, Resource, Secret } from '@naru/api';
+import { getOrInsert, type ConfigMap, type Resource, type Secret } from '@naru/api';
 import type { SharedInformerDependencies } from '@naru/client';
 import { checkTls, messageOf, type TlsMaterial } from '@naru/component';
 import { NamedObjects } from './named-objects.ts';
@@ -79,8 +79,6 @@ export class BackendCertificates implements AsyncDisposable {
   #materialOf(source: CertificateSource): TlsMaterial | string {
     const object = this.#objects.get(keyOf(source));
     if (object === undefined) return 'does not exist';
-    const material = this.#materials.get(object) ?? materialOf(source.kind, object);
-    this.#materials.set(object, material);
-    return material;
+    return getOrInsert(this.#materials, object, () => materialOf(source.kind, object));
   }
 }

@@ -1,5 +1,6 @@
 import {
   endpointSlices,
+  getOrInsert,
   ingressClasses,
   ingresses,
   keyOf,
@@ -171,9 +172,7 @@ export class ClusterRouting implements Routing {
       const problem = `${server.name} is neither NAME.NAMESPACE.svc nor a host of this Ingress, so it needs the ingress flag --enable-external-name-services`;
       return { ...none, problem };
     }
-    const endpoints = this.#authEndpoints.get(server) ?? { ...none, external: [server] };
-    this.#authEndpoints.set(server, endpoints);
-    return endpoints;
+    return getOrInsert(this.#authEndpoints, server, () => ({ ...none, external: [server] }));
   }
 
   async authenticate(rule: BasicAuth, authorization: string): Promise<Authentication> {
@@ -207,8 +206,7 @@ export class ClusterRouting implements Routing {
 
   #cachedEndpoints({ namespace, service, port }: Backend): Endpoints | undefined {
     const key = `${namespace}/${service}`;
-    const ports = this.#endpoints.get(key) ?? new Map<number | string, Endpoints | undefined>();
-    this.#endpoints.set(key, ports);
+    const ports = getOrInsert(this.#endpoints, key, () => new Map<number | string, Endpoints | undefined>());
     if (!ports.has(port)) {
       const slices = this.#slices.byIndex('service', key);
       ports.set(port, endpointsOf(this.#services.get(namespace, service), slices, port));

@@ -1,12 +1,13 @@
 import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
 import { dualStackProblem, splitDualStack } from '@naru/api';
-import { apiAccessFromFlags, kubeconfigFlags, servingCertificateFlags, servingCertificateOf } from '@naru/client';
+import { apiAccessFromFlags, kubeconfigFlags, servingCertificateFlags } from '@naru/client';
 import {
   invalidArgument,
   parseBindAddress,
   parseCidrFlag,
   parseIpFlag,
+  readKeyPairFlags,
   type Environment,
   type FlagTable,
   type FlagValues,
@@ -151,7 +152,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   return {
     http: parseBindAddress(values, 'http-bind-address'),
     https: parseBindAddress(values, 'https-bind-address'),
-    defaultCertificate: await servingCertificateOf(values),
+    defaultCertificate: await readKeyPairFlags(values, 'tls-cert-file', 'tls-private-key-file'),
     reusePort: values['reuse-port'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),
     publishAddress: parseAddress('publish-status-address', values['publish-status-address']),

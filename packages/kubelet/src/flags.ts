@@ -27,11 +27,11 @@ import {
   parseDuration,
   parseHostPort,
   parseIpFlag,
+  readKeyPairFlags,
   readTlsFlags,
   tlsPolicyFlags,
   tlsPolicyOf,
   UsageError,
-  type DynamicTls,
   type FlagTable,
   type FlagValues,
   type HostPort,
@@ -414,14 +414,6 @@ export function hollowNodesOf(values: Values): readonly GroupedNode[] | undefine
   return nodesOfGroups(groups);
 }
 
-async function readServingCertificate(values: Values): Promise<DynamicTls | undefined> {
-  const tls = await readTlsFlags(values, { cert: 'tls-cert-file', key: 'tls-private-key-file' });
-  const { cert, key } = tls.current;
-  if ((cert === undefined) !== (key === undefined))
-    throw new UsageError('--tls-cert-file and --tls-private-key-file must be set together');
-  return cert === undefined ? undefined : tls;
-}
-
 function healthAddress(values: Values): HostPort | undefined {
   const text = values['healthz-bind-address'];
   if (text === '') return undefined;
@@ -639,7 +631,7 @@ export async function toOptions(values: Values): Promise<StartOptions> {
     },
     health: healthAddress(values),
     rotateServerCertificates,
-    tls: rotateServerCertificates ? undefined : await readServingCertificate(values),
+    tls: rotateServerCertificates ? undefined : await readKeyPairFlags(values, 'tls-cert-file', 'tls-private-key-file'),
     clientCA: clientCAFile === '' ? undefined : await readTlsFlags(values, { ca: 'client-ca-file' }),
   };
 }

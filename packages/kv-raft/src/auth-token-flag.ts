@@ -1,4 +1,4 @@
-import { blameFlagAsync, parseDuration, readAsciiText, readBytes, UsageError } from '@naru/component';
+import { blameFlagAsync, invalidArgument, parseDuration, readAsciiText, readBytes, type UsageError } from '@naru/component';
 import { isSignMethod, SignedTokens, type SignMethod } from './server/signed-tokens.ts';
 
 /** The parsed value of --auth-token: etcd's simple tokens, or JWTs with their key files. */
@@ -22,8 +22,7 @@ const JWT_TTL_MS_DEFAULT = 300_000;
  */
 export function parseAuthToken(text: string): AuthTokenFlag {
   const [type, ...options] = text.split(',');
-  const bad = (why: string): UsageError =>
-    new UsageError(`invalid argument ${JSON.stringify(text)} for "--auth-token" flag: ${why}`);
+  const bad = (why: string): UsageError => invalidArgument('auth-token', text, why);
   if (type === 'simple' && options.length === 0) return { type };
   if (type !== 'jwt') throw bad('must be simple or jwt,OPTION=VALUE…');
   const values = new Map<string, string>();

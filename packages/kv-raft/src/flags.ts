@@ -1,6 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
+  invalidArgument,
   parseDuration,
   parseFeatureGates,
   readTlsFlags,
@@ -18,6 +19,7 @@ import { KEPT_BYTES_MAX } from './raft/entry-archive.ts';
 import type { KvRaftOptions } from './server.ts';
 import type { AutoCompaction } from './server/auto-compactor.ts';
 import { BCRYPT_COST_DEFAULT, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './server/passwords.ts';
+import type { ListenAddress } from './store-server.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
@@ -287,20 +289,12 @@ type Flags = FlagValues<typeof flags>;
 /** The flags that define the initial cluster membership. */
 type InitialFlags = Pick<Flags, 'name' | 'initial-cluster' | 'initial-advertise-peer-urls'>;
 
-interface ParsedUrl {
-  readonly host: string;
-  readonly port: number;
-  readonly tls: boolean;
-}
-
 /** @throws UsageError that names the flag */
-function parseUrls(flag: keyof Flags, urls: readonly string[]): ParsedUrl[] {
+function parseUrls(flag: keyof Flags, urls: readonly string[]): ListenAddress[] {
   return urls.map((text) => {
     const url = URL.canParse(text) ? new URL(text) : undefined;
     if (url === undefined || (url.protocol !== 'http:' && url.protocol !== 'https:'))
-      throw new UsageError(
-        `invalid argument ${JSON.stringify(text)} for "--${flag}" flag: must be an http or https URL`,
-      );
+      throw invalidArgument(flag, text, 'must be an http or https URL');
     const tls = url.protocol === 'https:';
     return {
       host: url.hostname.replace(/^\[|\]$/gu, ''),
@@ -318,7 +312,7 @@ export function parseInitialCluster(values: InitialFlags): InitialMember[] {
   for (const each of given) {
     const [, name, url] = /^([^=]+)=(.+)$/u.exec(each) ?? [];
     if (name === undefined || url === undefined || !URL.canParse(url))
-      throw new UsageError(`invalid argument ${JSON.stringify(each)} for "--initial-cluster" flag: must be NAME=URL`);
+      throw invalidArgument('initial-cluster', each, 'must be NAME=URL');
     members.set(name, [...(members.get(name) ?? []), url]);
   }
   return Array.from(members, ([name, peerUrls]) => ({ name, peerUrls }));

@@ -1,5 +1,12 @@
-import { apiAccessFromFlags, apiServersFlag, servingCertificateFlags, servingCertificateOf } from '@naru/client';
-import { parseBindAddress, UsageError, type Environment, type FlagTable, type FlagValues } from '@naru/component';
+import { apiAccessFromFlags, apiServersFlag, servingCertificateFlags } from '@naru/client';
+import {
+  parseBindAddress,
+  readKeyPairFlags,
+  UsageError,
+  type Environment,
+  type FlagTable,
+  type FlagValues,
+} from '@naru/component';
 import type { MetricsServerOptions } from './server.ts';
 
 export const flags = {
@@ -53,7 +60,7 @@ export async function toOptions(
     api: await apiAccessFromFlags(values, environment),
     address: { host, port: values['secure-port'] },
     advertiseAddress,
-    tls: await servingCertificateOf(values),
+    tls: await readKeyPairFlags(values, 'tls-cert-file', 'tls-private-key-file'),
     resolutionMs: values['metric-resolution'],
     insecureKubelets: values['kubelet-insecure-tls'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),

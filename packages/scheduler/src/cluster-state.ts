@@ -1,6 +1,7 @@
 import {
   controllerOf,
   equalJson,
+  getOrInsert,
   isTerminalPhase,
   namespaceOf,
   namespaces,
@@ -207,9 +208,7 @@ export class ClusterState {
   }
 
   #compile(object: object, compile: () => LabelMatcher): LabelMatcher {
-    let matcher = this.#compiled.get(object);
-    if (matcher === undefined) this.#compiled.set(object, (matcher = compile()));
-    return matcher;
+    return getOrInsert(this.#compiled, object, compile);
   }
 }
 

@@ -103,16 +103,9 @@ function changedList(old: unknown, list: List, type: Typed): FieldSet | undefine
  * atomic value, so a change in their number counts as a modification.
  */
 function elementsOf(list: unknown, type: Typed): Map<string, unknown[]> {
-  const elements = new Map<string, unknown[]>();
-  if (!Array.isArray(list)) return elements;
+  if (!Array.isArray(list)) return new Map();
   const shape = shapeOf(type, list);
-  for (const item of list) {
-    const element = elementOf(shape, type, item);
-    const same = elements.get(element);
-    if (same === undefined) elements.set(element, [item]);
-    else same.push(item);
-  }
-  return elements;
+  return Map.groupBy(list, (item) => elementOf(shape, type, item));
 }
 
 function onlyOf(items: List): unknown {

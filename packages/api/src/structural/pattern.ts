@@ -1,3 +1,4 @@
+import { getOrInsert } from '../get-or-insert.ts';
 import { RE2JS } from 're2js';
 import { succeeds } from '../attempt.ts';
 import { BoundedMap } from '../bounded-map.ts';
@@ -11,11 +12,7 @@ const compiled = new BoundedMap<string, RE2JS>(COMPILED_MAX);
  * @throws Error if the pattern is invalid.
  */
 export function compilePattern(pattern: string): RE2JS {
-  const known = compiled.get(pattern);
-  if (known !== undefined) return known;
-  const fresh = RE2JS.compile(pattern);
-  compiled.set(pattern, fresh);
-  return fresh;
+  return getOrInsert(compiled, pattern, () => RE2JS.compile(pattern));
 }
 
 export function isPattern(pattern: string): boolean {

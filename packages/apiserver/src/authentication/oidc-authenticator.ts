@@ -1,6 +1,6 @@
 /** Authenticates OIDC ID tokens. */
 import { createHash } from 'node:crypto';
-import { BoundedMap, isJsonObject } from '@naru/api';
+import { BoundedMap, getOrInsert, isJsonObject } from '@naru/api';
 import { decodeJwt, ExpiringCache, trustedAuthorities, type Claims, type Clock, type Logger } from '@naru/component';
 import { lenientAgent } from '@naru/component/lenient-agent';
 import type { Agent } from 'undici';
@@ -120,9 +120,7 @@ export class OidcAuthenticator {
 
   #claimIssuer(url: string): OidcIssuer {
     if (url === this.#options.issuerUrl) return this.#issuer;
-    const issuer = this.#claimIssuers.get(url) ?? new OidcIssuer(url, this.#agent);
-    this.#claimIssuers.set(url, issuer);
-    return issuer;
+    return getOrInsert(this.#claimIssuers, url, () => new OidcIssuer(url, this.#agent));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -4,6 +4,7 @@
  */
 import {
   attempt,
+  labelOperators,
   newLabelRequirement,
   parseFieldSelector,
   parseLabelSelector,
@@ -37,12 +38,6 @@ const reviewedOperators: Readonly<Partial<Record<LabelOperator, string>>> = {
   notin: 'NotIn',
   exists: 'Exists',
   '!': 'DoesNotExist',
-};
-const labelOperators: Readonly<Record<string, LabelOperator>> = {
-  In: 'in',
-  NotIn: 'notin',
-  Exists: 'exists',
-  DoesNotExist: '!',
 };
 
 /** Parses the `fieldSelector` and `labelSelector` query parameters. */

@@ -3,6 +3,7 @@
  * and steady writes can do that to every attempt. So each page is read at the latest revision, and supplies only the keys that have not
  * changed since the listing began. The others come from the store's watch, which runs all the while.
  */
+import { addAbortListener } from 'node:events';
 import { scanPrefixes, type RangeItem, type RangeReader } from '../storage/range-scan.ts';
 import type { CacheLoader, WatchCache } from './watch-cache.ts';
 
@@ -57,11 +58,9 @@ export class Listing {
   }
 
   async #untilReached(revision: number, signal: AbortSignal): Promise<void> {
-    const wake = (): void => this.#onAdvance?.();
-    signal.addEventListener('abort', wake);
+    using _ = addAbortListener(signal, () => this.#onAdvance?.());
     while (this.#revision < revision && !signal.aborted)
       await new Promise<void>((resolve) => (this.#onAdvance = resolve));
-    signal.removeEventListener('abort', wake);
     signal.throwIfAborted();
   }
 

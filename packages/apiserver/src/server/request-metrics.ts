@@ -129,9 +129,7 @@ export class RequestMetrics {
     const known = this.#series.get(keyOf(labels));
     if (known !== undefined) return known;
     const bounded = this.#series.size < REQUEST_SERIES_MAX ? labels : { ...otherRequests, component: labels.component };
-    const series = this.#series.get(keyOf(bounded)) ?? new RequestSeries(bounded);
-    this.#series.set(keyOf(bounded), series);
-    return series;
+    return getOrInsert(this.#series, keyOf(bounded), () => new RequestSeries(bounded));
   }
 }
 

@@ -8,7 +8,7 @@ import {
   wellKnownLabels,
   type EndpointSlice,
 } from '@naru/api';
-import { formatHostPort } from '@naru/component';
+import { formatHostPort, type HostPort } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 
 interface ServiceReference {
@@ -17,19 +17,14 @@ interface ServiceReference {
   readonly port: number;
 }
 
-interface ServiceAddress {
-  readonly host: string;
-  readonly port: number;
-}
-
-export const originOf = (address: ServiceAddress): string => `https://${formatHostPort(address)}`;
+export const originOf = (address: HostPort): string => `https://${formatHostPort(address)}`;
 
 export interface ServiceResolverOptions {
   readonly store: StoredObjects;
   /** Whether to connect to endpoints instead of the ClusterIP (`--enable-aggregator-routing`). */
   readonly endpointRouting: boolean;
   /** Returns the address at which an endpoint really listens. Default: its own. */
-  readonly redirect?: ((endpoint: ServiceAddress) => ServiceAddress) | undefined;
+  readonly redirect?: ((endpoint: HostPort) => HostPort) | undefined;
   readonly random: () => number;
 }
 
@@ -44,7 +39,7 @@ export class ServiceResolver {
    * Returns the Service's external name, ClusterIP or a random ready endpoint. @throws StatusError NotFound or
    * ServiceUnavailable.
    */
-  resolve({ namespace, name, port }: ServiceReference): ServiceAddress {
+  resolve({ namespace, name, port }: ServiceReference): HostPort {
     const { store, endpointRouting, redirect, random } = this.#options;
     const service = store.get(services, namespace, name);
     if (service === undefined) throw newNotFound({ group: '', resource: 'service' }, name);
@@ -76,7 +71,7 @@ export function slicesOf(
 export function readyEndpoints(
   store: StoredObjects,
   { namespace, service, portName }: { readonly namespace: string; readonly service: string; readonly portName: string },
-): ServiceAddress[] {
+): HostPort[] {
   return slicesOf(store, { namespace, service }).flatMap((slice) => {
     const port = (slice.ports ?? []).find((each) => (each.name ?? '') === portName)?.port;
     if (port === undefined) return [];

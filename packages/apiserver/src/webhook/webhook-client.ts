@@ -1,7 +1,7 @@
 /** Calls webhooks by URL or by Service. A Service's serving certificate must be valid for `NAME.NAMESPACE.svc`. */
 import { once } from 'node:events';
 import { posix } from 'node:path';
-import { BoundedMap, type Model, parseJson } from '@naru/api';
+import { BoundedMap, getOrInsert, type Model, parseJson } from '@naru/api';
 import { request, type Agent, type Dispatcher } from 'undici';
 import { startTimeout, type RestClientMetrics, type VirtualTime } from '@naru/component';
 import { lenientAgent } from '@naru/component/lenient-agent';
@@ -174,12 +174,10 @@ export class WebhookClient {
 
   #agentOf(caBundle: string | undefined, serverName: string): Agent {
     const key = `${serverName} ${caBundle ?? ''}`;
-    const known = this.#agents.get(key);
-    if (known !== undefined) return known;
-    const ca = Buffer.from(caBundle ?? '', 'base64').toString();
-    const agent = lenientAgent(verifyingConnector({ ca, serverName, now: this.#now }));
-    this.#agents.set(key, agent);
-    return agent;
+    return getOrInsert(this.#agents, key, () => {
+      const ca = Buffer.from(caBundle ?? '', 'base64').toString();
+      return lenientAgent(verifyingConnector({ ca, serverName, now: this.#now }));
+    });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

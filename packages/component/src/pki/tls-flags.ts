@@ -22,3 +22,14 @@ export async function readTlsFlags<Flag extends string>(
     throw new UsageError(`--${flag ?? all.join(' or --')}: ${messageOf(cause)}`, { cause });
   }
 }
+
+/** Loads a certificate and its key; undefined if neither flag is set. @throws UsageError */
+export async function readKeyPairFlags<Flag extends string>(
+  values: Readonly<Partial<Record<NoInfer<Flag>, string | undefined>>>,
+  cert: Flag,
+  key: Flag,
+): Promise<DynamicTls | undefined> {
+  const given = [cert, key].filter((flag) => (values[flag] ?? '') !== '');
+  if (given.length === 1) throw new UsageError(`--${cert} and --${key} must be given together`);
+  return given.length === 0 ? undefined : await readTlsFlags(values, { cert, key });
+}

@@ -1,7 +1,6 @@
 /** `--tls-min-version` and `--tls-cipher-suites`, which take Go's names. */
 import { getCiphers, type SecureContextOptions } from 'node:tls';
-import { invalidArgument } from '../process/flag-values.ts';
-import type { FlagTable, FlagValues } from '../process/flags.ts';
+import { invalidArgument, type FlagTable, type FlagValues } from '../process/flags.ts';
 
 /** The protocol versions and cipher suites that a server accepts. */
 export type TlsPolicy = Pick<SecureContextOptions, 'minVersion' | 'ciphers'>;

@@ -1,6 +1,5 @@
 /** `--feature-gates`. Most features cannot be switched, so a component honors a few gates and warns about the others. */
-import { invalidArgument } from './flag-values.ts';
-import type { FlagTable } from './flags.ts';
+import { invalidArgument, type FlagTable } from './flags.ts';
 import type { Logger } from './logger.ts';
 
 /** The flag of a component that honors no gate. */

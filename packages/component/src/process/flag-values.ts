@@ -1,11 +1,6 @@
 import { formatIp, parseCidr, parseIp, type Cidr } from '@naru/api';
-import { UsageError } from './flags.ts';
+import { invalidArgument } from './flags.ts';
 import { parseHostPort, type HostPort } from './host-port.ts';
-
-/** The error for a flag value that fails validation. */
-export function invalidArgument(flag: string, value: string, reason: string): UsageError {
-  return new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${reason}`);
-}
 
 /** Parses a `HOST:PORT` flag whose empty value disables the listener. @throws UsageError */
 export function parseBindAddress<F extends string>(

@@ -47,6 +47,11 @@ export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
+/** The error for a flag value that fails validation. */
+export function invalidArgument(flag: string, value: string, reason: string): UsageError {
+  return new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${reason}`);
+}
+
 /** Runs `read`, and reports its failure as a UsageError about the flag. */
 export function blameFlag<T>(flag: string, read: () => T): T {
   try {
@@ -179,8 +184,7 @@ function parseValue(
   texts: readonly string[],
 ): string | number | boolean | readonly string[] {
   const text = texts.at(-1) ?? '';
-  const invalid = (why: string): UsageError =>
-    new UsageError(`invalid argument ${JSON.stringify(text)} for "--${name}" flag: ${why}`);
+  const invalid = (why: string): UsageError => invalidArgument(name, text, why);
   switch (flag.type) {
     case 'string':
       if (flag.values !== undefined && !flag.values.includes(text))

@@ -1,4 +1,4 @@
-import { UsageError } from './flags.ts';
+import { invalidArgument } from './flags.ts';
 
 export interface HostPort {
   readonly host: string;
@@ -20,7 +20,7 @@ export function parseHostPort(flag: string, text: string, options: { readonly de
   const port = Number(digits);
   if (digits === undefined || port > 65_535) {
     const wanted = defaultPort === undefined ? 'HOST:PORT' : 'HOST or HOST:PORT';
-    throw new UsageError(`invalid argument ${JSON.stringify(text)} for "--${flag}" flag: must be ${wanted}`);
+    throw invalidArgument(flag, text, `must be ${wanted}`);
   }
   return { host: inBrackets ?? (host === undefined || host === '' ? '0.0.0.0' : host), port };
 }

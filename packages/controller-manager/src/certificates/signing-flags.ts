@@ -1,6 +1,6 @@
 /** Loads and validates the signers that the `--cluster-signing-*` flags configure. */
 import { signerNames } from '@naru/api';
-import { readTlsFlags, UsageError, type DynamicTls, type FlagTable, type FlagValues } from '@naru/component';
+import { readKeyPairFlags, UsageError, type DynamicTls, type FlagTable, type FlagValues } from '@naru/component';
 
 export interface SigningOptions {
   /** CA certificate and key by signer name. */
@@ -50,10 +50,10 @@ const ownFlagPrefixes = [
 
 /** Returns undefined if no signer is configured. @throws UsageError naming the invalid flag. */
 export async function readSigningOptions(values: Values): Promise<SigningOptions | undefined> {
-  const all = await readPair(values, 'cluster-signing');
+  const all = await readKeyPairFlags(values, 'cluster-signing-cert-file', 'cluster-signing-key-file');
   const own = new Map<string, DynamicTls>();
   for (const [signer, name] of ownFlagPrefixes) {
-    const pair = await readPair(values, name);
+    const pair = await readKeyPairFlags(values, `${name}-cert-file`, `${name}-key-file`);
     if (pair !== undefined) own.set(signer, pair);
   }
   if (all !== undefined && own.size > 0)
@@ -62,14 +62,4 @@ export async function readSigningOptions(values: Values): Promise<SigningOptions
     );
   const signers = all === undefined ? own : new Map(Object.values(signerNames).map((signer) => [signer, all]));
   return signers.size === 0 ? undefined : { signers, durationMs: values['cluster-signing-duration'] };
-}
-
-async function readPair(
-  values: Values,
-  prefix: 'cluster-signing' | (typeof ownFlagPrefixes)[number][1],
-): Promise<DynamicTls | undefined> {
-  const [cert, key] = [`${prefix}-cert-file`, `${prefix}-key-file`] as const;
-  if (values[cert] === '' && values[key] === '') return undefined;
-  if (values[cert] === '' || values[key] === '') throw new UsageError(`--${cert} and --${key} must be given together`);
-  return await readTlsFlags(values, { cert, key });
 }

@@ -1,4 +1,4 @@
-import { isNotFound, keyOf, nodes, pods, type Node, type Pod } from '@naru/api';
+import { getOrInsert, isNotFound, keyOf, nodes, pods, type Node, type Pod } from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { disruptionTarget } from '../node-lifecycle/evict-pod.ts';
@@ -80,8 +80,7 @@ export class PodGcController implements ControlLoop {
     for (const name of this.#missingSince.keys()) if (!candidates.has(name)) this.#missingSince.delete(name);
     const missing = new Set<string>();
     for (const name of candidates) {
-      const since = this.#missingSince.get(name) ?? nowMs;
-      this.#missingSince.set(name, since);
+      const since = getOrInsert(this.#missingSince, name, () => nowMs);
       if (nowMs - since < QUARANTINE_MS) continue;
       try {
         await client.get(nodes, name, { signal });

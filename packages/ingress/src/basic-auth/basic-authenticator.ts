@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { secrets, type Secret } from '@naru/api';
+import { getOrInsert, secrets, type Secret } from '@naru/api';
 import type { SharedInformerDependencies } from '@naru/client';
 import { NamedObjects } from '../named-objects.ts';
 import type { BasicAuth } from '../plan/model/protection.ts';
@@ -91,8 +91,7 @@ export class BasicAuthenticator implements AsyncDisposable {
   #usersOf(rule: BasicAuth): Users | undefined {
     const secret = this.#secrets.get(keyOf(rule));
     if (secret === undefined) return undefined;
-    const parsed = this.#users.get(secret) ?? {};
-    this.#users.set(secret, parsed);
+    const parsed = getOrInsert(this.#users, secret, () => ({}));
     return (parsed[rule.format] ??= { ...parseHtpasswd(secret, rule.format), logins: new Map() });
   }
 }

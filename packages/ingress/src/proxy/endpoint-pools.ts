@@ -1,4 +1,5 @@
 import type { ConnectionOptions } from 'node:tls';
+import { getOrInsert } from '@naru/api';
 import type { Cancel, Clock } from '@naru/component';
 import type { BackendProtocol } from '../plan/model/route.ts';
 import type { Pool } from './backend.ts';
@@ -66,9 +67,7 @@ export class EndpointPools implements AsyncDisposable {
   }
 
   #tlsOptionsOf(tls: TlsClient): ConnectionOptions {
-    const options = this.#tlsOptions.get(tls) ?? connectionOptionsOf(tls);
-    this.#tlsOptions.set(tls, options);
-    return options;
+    return getOrInsert(this.#tlsOptions, tls, () => connectionOptionsOf(tls));
   }
 
   #sweepLater(): Cancel {

@@ -7,6 +7,7 @@
  */
 import type { Server, Socket } from 'node:net';
 import { createServer, type Server as TlsServer } from 'node:tls';
+import { getOrInsert } from '@naru/api';
 import { startTimeout, type Clock, type DynamicTls, type Logger, type TlsMaterial } from '@naru/component';
 import { parseClientHello } from './client-hello.ts';
 import { HEAD_TIMEOUT_MS } from './limits.ts';
@@ -29,19 +30,16 @@ export function terminateTls(server: Server, options: TerminationOptions): void 
   const { certificateFor, defaultCertificate, clock, logger } = options;
   /** These servers do not listen. Each has its own session ticket keys, so a session resumes only with its certificate. */
   const terminators = new WeakMap<TlsMaterial, TlsServer>();
-  const terminatorOf = (certificate = defaultCertificate.current): TlsServer => {
-    const cached = terminators.get(certificate);
-    if (cached !== undefined) return cached;
-    const created = createServer({
-      ...certificate,
-      ALPNProtocols: ['h2', 'http/1.1'],
-      handshakeTimeout: HEAD_TIMEOUT_MS,
-    })
-      .on('secureConnection', (socket) => server.emit('secureConnection', socket))
-      .on('tlsClientError', (error, socket) => server.emit('tlsClientError', error, socket));
-    terminators.set(certificate, created);
-    return created;
-  };
+  const terminatorOf = (certificate = defaultCertificate.current): TlsServer =>
+    getOrInsert(terminators, certificate, () =>
+      createServer({
+        ...certificate,
+        ALPNProtocols: ['h2', 'http/1.1'],
+        handshakeTimeout: HEAD_TIMEOUT_MS,
+      })
+        .on('secureConnection', (socket) => server.emit('secureConnection', socket))
+        .on('tlsClientError', (error, socket) => server.emit('tlsClientError', error, socket)),
+    );
   const terminatorFor = (name: string | undefined): TlsServer => {
     try {
       return terminatorOf(name === undefined ? undefined : certificateFor(name));

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import {
   endpointSlices,
   equalJson,
+  getOrInsert,
   ipFamilyNames,
   namespaces,
   networkPolicies,
@@ -67,11 +68,7 @@ interface PolicyEnforcerOptions {
 /** Caches a function of informer objects, which are immutable. */
 function memoize<T extends object, R>(compute: (object: T) => R): (object: T) => R {
   const results = new WeakMap<T, R>();
-  return (object) => {
-    const result = results.get(object) ?? compute(object);
-    results.set(object, result);
-    return result;
-  };
+  return (object) => getOrInsert(results, object, () => compute(object));
 }
 
 /** Maintains the nftables rules that enforce NetworkPolicies for this node's pods. */

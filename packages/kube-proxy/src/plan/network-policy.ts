@@ -1,5 +1,5 @@
 /** Translates NetworkPolicies into nftables ingress and egress rules for the pods of one node. */
-import { cidrContains, formatCidr, parseIp, type IpFamilyName } from '@naru/api';
+import { cidrContains, formatCidr, getOrInsert, parseIp, type IpFamilyName } from '@naru/api';
 import {
   directions,
   type CheckedPolicy,
@@ -230,8 +230,7 @@ class PolicyPlanner {
   }
 
   #name(prefix: string, key: string): string {
-    const hash = this.#names.get(key) ?? this.#input.hash(key);
-    this.#names.set(key, hash);
+    const hash = getOrInsert(this.#names, key, () => this.#input.hash(key));
     return `${prefix}-${hash}`;
   }
 }

@@ -138,14 +138,8 @@ export class HttpTransport implements Transport {
   }
 
   send(messages: readonly Message[]): readonly Message[] {
-    const byPeer = new Map<bigint, Message[]>();
-    for (const message of messages) {
-      const queue = byPeer.get(message.to);
-      if (queue === undefined) byPeer.set(message.to, [message]);
-      else queue.push(message);
-    }
     const dropped: Message[] = [];
-    for (const [id, queue] of byPeer) {
+    for (const [id, queue] of Map.groupBy(messages, ({ to }) => to)) {
       if (this.#streams.get(id)?.stream.send(queue) === true) continue;
       dropped.push(...queue);
       // Deferred because the caller may be in the middle of a state transition. It gets the dropped messages as the result.

@@ -4,7 +4,14 @@ import { basename, dirname, join } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { HOLLOW_NODES_MAX, isDns1123Label } from '@naru/api';
-import { parseDuration, splitCommandLine, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import {
+  invalidArgument,
+  parseDuration,
+  splitCommandLine,
+  UsageError,
+  type FlagTable,
+  type FlagValues,
+} from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
 import {
   checkFault,
@@ -147,16 +154,13 @@ const planFlags: readonly string[] = [
   'json',
 ];
 
-const invalid = (flag: FlagName, value: string, problem: string): UsageError =>
-  new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${problem}`);
-
 function parseBudget(items: readonly string[]): NonNullable<Settings['budget']> {
   const entries = items.map((item): readonly [string, number] => {
     const [, name = 'trials', count] = /^(?:(trials|failures)=)?([1-9]\d{0,8})$/u.exec(item) ?? [];
     if (count !== undefined) return [name, Number(count)];
     const ms = parseDuration(item.replace(/^time=/u, '')) ?? 0;
     if (ms > 0) return ['time', ms];
-    throw invalid('budget', item, 'must be a duration such as 10m, trials=N or failures=N');
+    throw invalidArgument('budget', item, 'must be a duration such as 10m, trials=N or failures=N');
   });
   return Object.fromEntries(entries);
 }
@@ -167,14 +171,14 @@ function parseReplay(text: string): Fault {
     checkFault(replay, 'explore');
     return replay;
   } catch (error) {
-    throw invalid('replay', text, messageOf(error));
+    throw invalidArgument('replay', text, messageOf(error));
   }
 }
 
 function settingsOf({ faults, target, ignore, budget, shard, seed, replay, patience, timeout }: Values): Settings {
   const unknown = faults?.find((name) => !faultTypes.some((each) => each === name));
   if (unknown !== undefined || faults?.length === 0)
-    throw invalid('faults', unknown ?? '', `must be none, or some of ${faultTypes.join(', ')}`);
+    throw invalidArgument('faults', unknown ?? '', `must be none, or some of ${faultTypes.join(', ')}`);
   return {
     faults: faults as readonly FaultType[] | undefined,
     targets: target,
@@ -191,12 +195,12 @@ function settingsOf({ faults, target, ignore, budget, shard, seed, replay, patie
 function operatorOf(words: readonly string[], values: Values): SuiteOptions['operator'] {
   const allowedExitCodes = values['allowed-exit-code']?.map((each) => {
     if (/^\d{1,3}$/u.test(each) && Number(each) <= 255) return Number(each);
-    throw invalid('allowed-exit-code', each, 'must be an integer from 0 to 255');
+    throw invalidArgument('allowed-exit-code', each, 'must be an integer from 0 to 255');
   });
   const { deployment, container, 'outside-service': outsideServices } = values;
   const malformed = outsideServices?.find((each) => parseOutsideService(each) === undefined);
   if (malformed !== undefined || outsideServices?.length === 0)
-    throw invalid('outside-service', malformed ?? '', `must be ${OUTSIDE_SERVICE_SYNTAX}`);
+    throw invalidArgument('outside-service', malformed ?? '', `must be ${OUTSIDE_SERVICE_SYNTAX}`);
   return words.length === 0 ? undefined : { command: words, deployment, container, outsideServices, allowedExitCodes };
 }
 
@@ -205,18 +209,18 @@ async function readInstall(
   { stdin, signal }: CommandContext,
 ): Promise<(string | Uint8Array)[]> {
   const missing = paths.find((each) => each !== '-' && !existsSync(each));
-  if (missing !== undefined) throw invalid('install', missing, 'no such file or directory');
+  if (missing !== undefined) throw invalidArgument('install', missing, 'no such file or directory');
   const kustomized = paths.find((each) =>
     KUSTOMIZATION_FILES.some((name) => basename(each) === name || existsSync(join(each, name))),
   );
   if (kustomized !== undefined)
-    throw invalid(
+    throw invalidArgument(
       'install',
       kustomized,
       'it is a kustomization; pipe the output of `kubectl kustomize` to --install -',
     );
   const input = paths.includes('-') ? await buffer(addAbortSignal(signal, stdin())) : undefined;
-  if (input?.toString().trim() === '') throw invalid('install', '-', 'stdin is empty');
+  if (input?.toString().trim() === '') throw invalidArgument('install', '-', 'stdin is empty');
   // A pipe, as of a shell's process substitution, can be read only once.
   const sourceOf = async (path: string): Promise<string | Uint8Array> =>
     path === '-' && input !== undefined ? input : statSync(path).isFIFO() ? await readFile(path, { signal }) : path;
@@ -229,7 +233,7 @@ async function writeReport(flag: 'junit' | 'json', file: string | undefined, tex
     await mkdir(dirname(file), { recursive: true });
     await writeFile(file, text);
   } catch (error) {
-    throw invalid(flag, file, messageOf(error));
+    throw invalidArgument(flag, file, messageOf(error));
   }
 }
 
@@ -268,7 +272,7 @@ invalid or a test cannot be explored, for example because it fails without fault
     if (!hasFaults) refuse(trialFlags, 'with --faults none');
     if (operator === undefined) refuse(operatorFlags, 'without a command after --');
     const [problem] = values.namespace === undefined ? [] : isDns1123Label(values.namespace);
-    if (problem !== undefined) throw invalid('namespace', values.namespace ?? '', problem);
+    if (problem !== undefined) throw invalidArgument('namespace', values.namespace ?? '', problem);
     const settings = settingsOf(hasFaults ? values : { ...values, faults: undefined });
     try {
       // Other commands need not load CEL and JMESPath.

@@ -3,11 +3,11 @@ import { X509Certificate } from 'node:crypto';
 import { resolve } from 'node:path';
 import { parseDockerConfig, parseRegistryKey, type DockerConfigEntry } from '@naru/api';
 import {
+  invalidArgument,
   messageOf,
   pemBlocks,
   readAsciiText,
   readText,
-  UsageError,
   type FlagTable,
   type FlagValues,
 } from '@naru/component';
@@ -34,9 +34,6 @@ export const registryFlags = {
 
 type RegistryFlag = keyof typeof registryFlags;
 
-const invalid = (flag: RegistryFlag, value: string, problem: string): UsageError =>
-  new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${problem}`);
-
 /** Whether `text` is a registry's name as an image reference has it. */
 function isRegistry(text: string): boolean {
   return /^[a-z\d](?:[a-z\d.-]*[a-z\d])?(?::[1-9]\d*)?$/u.test(text) && URL.canParse(`https://${text}`);
@@ -51,14 +48,15 @@ function parseMirror(value: string): NonNullable<RegistryOptions['mirrors']>[num
   const [registry, text] = split(value);
   const url = URL.parse(text);
   if (!isRegistry(registry) || url === null || !/^https?:$/u.test(url.protocol))
-    throw invalid('registry-mirror', value, 'must be REGISTRY=URL, as in docker.io=https://mirror.example.com');
+    throw invalidArgument('registry-mirror', value, 'must be REGISTRY=URL, as in docker.io=https://mirror.example.com');
   if (url.href !== url.origin + url.pathname)
-    throw invalid('registry-mirror', value, 'the URL must have no credentials, query or fragment');
+    throw invalidArgument('registry-mirror', value, 'the URL must have no credentials, query or fragment');
   return { registry, url: url.href.replace(/(?<!\/)\/+$/u, '') };
 }
 
 function parseInsecure(value: string): string {
-  if (!isRegistry(value)) throw invalid('insecure-registry', value, 'must be HOST or HOST:PORT, without a scheme');
+  if (!isRegistry(value))
+    throw invalidArgument('insecure-registry', value, 'must be HOST or HOST:PORT, without a scheme');
   return value;
 }
 
@@ -66,13 +64,13 @@ async function readFlagFile(flag: RegistryFlag, value: string, path: string): Pr
   try {
     return flag === 'registry-ca' ? readAsciiText(path) : await readText(path);
   } catch (error) {
-    throw invalid(flag, value, messageOf(error));
+    throw invalidArgument(flag, value, messageOf(error));
   }
 }
 
 async function readCa(value: string, cwd: string): Promise<NonNullable<RegistryOptions['cas']>[number]> {
   const [registry, file] = split(value);
-  if (!isRegistry(registry) || file === '') throw invalid('registry-ca', value, 'must be HOST[:PORT]=FILE');
+  if (!isRegistry(registry) || file === '') throw invalidArgument('registry-ca', value, 'must be HOST[:PORT]=FILE');
   const text = await readFlagFile('registry-ca', value, resolve(cwd, file));
   // Only the certificates are kept: the file may also hold a key, and joining nodes can read these options.
   const blocks = pemBlocks(text).filter(({ type }) => type.endsWith('CERTIFICATE'));
@@ -80,7 +78,7 @@ async function readCa(value: string, cwd: string): Promise<NonNullable<RegistryO
     if (blocks.length === 0) throw new Error('no certificate');
     return { registry, pem: blocks.map(({ bytes }) => new X509Certificate(bytes).toString()).join('') };
   } catch {
-    throw invalid('registry-ca', value, 'the file must contain PEM certificates');
+    throw invalidArgument('registry-ca', value, 'the file must contain PEM certificates');
   }
 }
 
@@ -108,7 +106,7 @@ async function readCredentials(file: string, cwd: string): Promise<readonly Regi
     if (credentials.length === 0) throw new Error('the file has no entries in auths');
     return credentials;
   } catch (error) {
-    throw invalid('registry-credentials', file, messageOf(error));
+    throw invalidArgument('registry-credentials', file, messageOf(error));
   }
 }
 

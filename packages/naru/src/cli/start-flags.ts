@@ -1,6 +1,6 @@
 /** The flags of `naru up` and `naru join` that several options share, or that need more than their type to be checked. */
 import { resolve } from 'node:path';
-import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { invalidArgument, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { DEFAULT_CNI_CONF_DIR, type HostRuntimeRequest } from '../nodes/host/runtime-checks.ts';
 import type { StartRequest } from '../places/backend.ts';
 import type { BackupOptions, EtcdOptions } from '../spec/options.ts';
@@ -19,9 +19,7 @@ export const etcdFlags = {
 function originOf(server: string): string {
   const url = URL.parse(server);
   if (url === null || !/^https?:$/u.test(url.protocol) || url.href !== `${url.origin}/`)
-    throw new UsageError(
-      `invalid argument ${JSON.stringify(server)} for "--etcd-servers" flag: must be http://HOST:PORT or https://HOST:PORT`,
-    );
+    throw invalidArgument('etcd-servers', server, 'must be http://HOST:PORT or https://HOST:PORT');
   return url.origin;
 }
 

@@ -1,18 +1,14 @@
 /** Checks that a cluster's addresses exist and its ports are free before any process is started. */
 import { createServer } from 'node:net';
+import type { HostPort } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { RefusedError } from '../base/errors.ts';
 import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT } from '../spec/ports.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { addressesOf } from './host-addresses.ts';
 
-interface Listener {
-  readonly host: string;
-  readonly port: number;
-}
-
 /** The addresses on which a process will listen, derived from its flags and its health URL. */
-function listenersOf({ healthUrl, args, networkNamespace }: ProcessSpec): readonly Listener[] {
+function listenersOf({ healthUrl, args, networkNamespace }: ProcessSpec): readonly HostPort[] {
   // A process in its own network namespace cannot conflict with the host's ports.
   if (networkNamespace !== undefined || healthUrl.startsWith('unix:')) return [];
   const flags = new Map(args.map((each) => [each.slice(2, each.indexOf('=')), each.slice(each.indexOf('=') + 1)]));
@@ -29,7 +25,7 @@ function listenersOf({ healthUrl, args, networkNamespace }: ProcessSpec): readon
 }
 
 /** The code of the error with which listening fails; undefined if it succeeds. */
-async function listenError({ host, port }: Listener): Promise<string | undefined> {
+async function listenError({ host, port }: HostPort): Promise<string | undefined> {
   const server = createServer();
   return await new Promise((resolve) => {
     server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code));
@@ -56,7 +52,7 @@ export function missingAddress(flag: 'listen' | 'node-ip', address: string): Ref
   );
 }
 
-async function adviceFor({ host, port }: Listener, portBase: number | undefined): Promise<string> {
+async function adviceFor({ host, port }: HostPort, portBase: number | undefined): Promise<string> {
   const stop = 'stop the process that listens on this port, possibly on 0.0.0.0';
   const example = portBase && `for example --port-base ${portBase > 64_000 ? portBase - 1000 : portBase + 1000}`;
   if (![KUBELET_HEALTH_PORT, KUBELET_PORT, KUBE_PROXY_HEALTH_PORT].includes(port))

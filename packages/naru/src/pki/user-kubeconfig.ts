@@ -3,6 +3,7 @@ import { constants } from 'node:fs';
 import { appendFile, mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { isJsonObject } from '@naru/api';
 import { messageOf, type Kubeconfig } from '@naru/component';
 import { decodeText, decodeYaml, editYaml } from '@naru/component/configuration';
 import { until } from '@naru/component/poll';
@@ -10,17 +11,14 @@ import { RefusedError } from '../base/errors.ts';
 
 const LOCK_WAIT_MS = 2000;
 
-const isMapping = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
 function parse(text: string): Kubeconfig {
   const { value, duplicates } = decodeYaml(text);
   const config = value ?? { apiVersion: 'v1', kind: 'Config' };
-  if (!isMapping(config) || (config['kind'] ?? 'Config') !== 'Config') throw new Error('not a kubeconfig');
+  if (!isJsonObject(config) || (config['kind'] ?? 'Config') !== 'Config') throw new Error('not a kubeconfig');
   if (duplicates.length > 0) throw new Error(`duplicate keys: ${duplicates.join(', ')}`);
   const lists = ['clusters', 'users', 'contexts'].map((section) => {
     const list = config[section] ?? [];
-    if (!Array.isArray(list) || !list.every(isMapping)) throw new Error(`${section}: must be a list of objects`);
+    if (!Array.isArray(list) || !list.every(isJsonObject)) throw new Error(`${section}: must be a list of objects`);
     return [section, list];
   });
   return { ...config, ...Object.fromEntries(lists) } as Kubeconfig;

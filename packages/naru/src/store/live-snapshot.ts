@@ -1,19 +1,15 @@
 /** Streams a snapshot from a running store, either kv-raft or etcd. */
 import { createHash } from 'node:crypto';
-import { messageOf, resolves, timeoutSignal } from '@naru/component';
+import { messageOf, resolves, splitLines, timeoutSignal } from '@naru/component';
 import { request, type Dispatcher } from 'undici';
 import { RefusedError } from '../base/errors.ts';
+import type { MemberEndpoint } from './store-admin.ts';
 
 /** Longer than a leader election takes. */
 const PROBE_TIMEOUT_MS = 5000;
 const CHECKSUM_BYTES = 32;
 
-interface Member {
-  readonly name: string;
-  readonly url: string;
-}
-
-export interface LiveMember extends Member {
+export interface LiveMember extends MemberEndpoint {
   /** The member has served a linearizable read, so it has applied every previously acknowledged write. */
   readonly isUpToDate: boolean;
   readonly isCorrupt: boolean;
@@ -43,7 +39,7 @@ async function post(
   return response.body;
 }
 
-async function probe(member: Member, dispatcher: Dispatcher): Promise<LiveMember> {
+async function probe(member: MemberEndpoint, dispatcher: Dispatcher): Promise<LiveMember> {
   const ask = async (path: string, body: object): Promise<unknown> => {
     const signal = timeoutSignal(PROBE_TIMEOUT_MS);
     return await (await post(`${member.url}/v3/${path}`, body, { dispatcher, signal })).json();
@@ -59,7 +55,7 @@ async function probe(member: Member, dispatcher: Dispatcher): Promise<LiveMember
 
 /** Ranks the reachable members, best backup source first, and lists the errors of the unreachable ones. */
 export async function rankMembers(
-  members: readonly Member[],
+  members: readonly MemberEndpoint[],
   dispatcher: Dispatcher,
 ): Promise<{ readonly live: readonly LiveMember[]; readonly failures: readonly string[] }> {
   const results = await Promise.allSettled(members.map(async (member) => await probe(member, dispatcher)));
@@ -99,28 +95,16 @@ export async function openSnapshot(
   throw new RefusedError(['failed to get a snapshot from any store member', ...failures].join('\n'));
 }
 
-/** Splits a stream into lines. Unlike readline it does not read ahead, which matters because a line can exceed a megabyte. */
-async function* linesOf(body: AsyncIterable<Buffer>): AsyncGenerator<string> {
-  let rest = '';
-  for await (const chunk of body) {
-    const lines = chunk.toString('latin1').split('\n');
-    lines[0] = rest + (lines[0] ?? '');
-    rest = lines.pop() ?? '';
-    yield* lines;
-  }
-  if (rest !== '') yield rest;
-}
-
 /** Decodes the JSON gateway's snapshot stream and verifies its trailing SHA-256 checksum. */
 async function* verified(
-  { name }: Member,
+  { name }: MemberEndpoint,
   body: AsyncIterable<Buffer>,
   checkSize: CheckSize | undefined,
 ): AsyncGenerator<Buffer> {
   const hash = createHash('sha256');
   let tail = Buffer.alloc(0);
   try {
-    for await (const line of linesOf(body)) {
+    for await (const line of splitLines(body, Infinity)) {
       const { result } = JSON.parse(line) as SnapshotMessage;
       if (result === undefined) throw new Error(line);
       const piece = Buffer.from(result.blob ?? '', 'base64');

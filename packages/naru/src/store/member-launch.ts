@@ -1,8 +1,9 @@
 /** Prepares each start of a store member, under both `naru up` and Compose. */
 import { existsSync, readdirSync } from 'node:fs';
-import { open, rename } from 'node:fs/promises';
+import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { syncDirectory } from '@naru/component';
 import { flagValue, overrideFlags, toArgs, type ProcessSpec } from '../spec/process-spec.ts';
 import type { Replacement, StoreRecord } from './store-record.ts';
 
@@ -28,8 +29,7 @@ export function hasLog({ args }: Pick<ProcessSpec, 'args'>): boolean {
 export async function setAside(memberDir: string, { requestedAt }: Pick<Replacement, 'requestedAt'>): Promise<void> {
   if (!existsSync(memberDir)) return;
   await rename(memberDir, `${memberDir}.replaced-${requestedAt}`);
-  await using parent = await open(join(memberDir, '..'));
-  await parent.sync();
+  await syncDirectory(join(memberDir, '..'));
 }
 
 /**

@@ -2,6 +2,7 @@ import {
   deviceClasses,
   deviceTaintRules,
   extendedClaimOwner,
+  getOrInsert,
   keyOf,
   resourceClaims,
   resourceNamesOfClass,
@@ -102,15 +103,13 @@ export class DeviceCache implements DeviceSnapshot {
   }
 
   poolsOf(node: Node): readonly Pool[] {
-    const known = this.#poolsByNode.get(node);
-    if (known !== undefined) return known;
-    const slices = [node.metadata.name ?? '', ''].flatMap((key) => this.#slices.byIndex(BY_NODE, key));
-    const pools = [...new Set(slices.map(poolOf))]
-      .flatMap((id) => this.#pool(id) ?? [])
-      .filter(({ reach }) => reach.some((each) => selectsNode(each, node)))
-      .sort(comparePools);
-    this.#poolsByNode.set(node, pools);
-    return pools;
+    return getOrInsert(this.#poolsByNode, node, () => {
+      const slices = [node.metadata.name ?? '', ''].flatMap((key) => this.#slices.byIndex(BY_NODE, key));
+      return [...new Set(slices.map(poolOf))]
+        .flatMap((id) => this.#pool(id) ?? [])
+        .filter(({ reach }) => reach.some((each) => selectsNode(each, node)))
+        .sort(comparePools);
+    });
   }
 
   usersOf(id: string): readonly DeviceResult[] {

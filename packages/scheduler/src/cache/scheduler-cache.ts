@@ -1,4 +1,4 @@
-import { equalJson, LabelIndex, wellKnownLabels, type Node, type Stored } from '@naru/api';
+import { equalJson, getOrInsert, LabelIndex, wellKnownLabels, type Node, type Stored } from '@naru/api';
 import { NodeInfo } from '../framework/node-info.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
 import type {
@@ -197,9 +197,7 @@ export class SchedulerCache implements Snapshot {
   }
 
   #nodeInfo(name: string): NodeInfo {
-    let info = this.#nodes.get(name);
-    if (info === undefined) this.#nodes.set(name, (info = new NodeInfo(name)));
-    return info;
+    return getOrInsert(this.#nodes, name, () => new NodeInfo(name));
   }
 
   #dropIfEmpty(info: NodeInfo): void {

@@ -2,7 +2,7 @@
  * Finds devices for a pod's claims on one node. Like upstream's allocator, it is a depth-first search that takes the first
  * solution in the order of claims, requests, subrequests, pools and devices.
  */
-import { findUntoleratedTaint, keyOf, type DeviceClass, type Node, type ResourceClaim } from '@naru/api';
+import { findUntoleratedTaint, getOrInsert, keyOf, type DeviceClass, type Node, type ResourceClaim } from '@naru/api';
 import type { DeviceSnapshot } from '../framework/plugin.ts';
 import type { Choice } from './allocation-result.ts';
 import { consumptionOf, hasCapacityFor, lookUp, type Amounts } from './capacity.ts';
@@ -89,9 +89,7 @@ export class Allocator {
       claims.map(({ metadata }) => metadata.uid),
       pools.map(({ id, reach }) => `${id} ${reach.map((each) => selectsNode(each, node)).join()}`),
     ].join();
-    const outcome = this.#outcomes.get(key) ?? this.#search(node, pools, claims);
-    this.#outcomes.set(key, outcome);
-    return outcome;
+    return getOrInsert(this.#outcomes, key, () => this.#search(node, pools, claims));
   }
 
   #search(node: Node, pools: readonly Pool[], claims: readonly ResourceClaim[]): Outcome {

@@ -1,4 +1,4 @@
-import { BoundedMap } from '@naru/api';
+import { BoundedMap, getOrInsert } from '@naru/api';
 import type * as Cel from '@naru/cel';
 import type { PoolDevice } from './pool.ts';
 
@@ -24,11 +24,10 @@ export class DeviceSelectors {
 
   /** @throws CelError if the expression does not compile */
   evaluate(expression: string, target: PoolDevice): SelectorResult {
-    let compiled = this.#compiled.get(expression);
-    if (compiled === undefined) {
-      compiled = { program: this.#cel.compileDeviceSelector(expression), verdicts: new WeakMap() };
-      this.#compiled.set(expression, compiled);
-    }
+    const compiled = getOrInsert(this.#compiled, expression, () => ({
+      program: this.#cel.compileDeviceSelector(expression),
+      verdicts: new WeakMap<PoolDevice, SelectorResult>(),
+    }));
     const { program, verdicts } = compiled;
     let verdict = verdicts.get(target);
     if (verdict !== undefined) return { verdict, cost: 0 };

@@ -1,4 +1,4 @@
-import { BoundedMap, type Node, type Stored, type Taint } from '@naru/api';
+import { BoundedMap, getOrInsert, type Node, type Stored, type Taint } from '@naru/api';
 import { HostPorts } from './host-ports.ts';
 import type { PodInfo } from './pod-info.ts';
 import { addResources, newResources, resourcesOf, type MutableResources, type Resources } from './resources.ts';
@@ -11,11 +11,7 @@ const SHARED_MAX = 256;
  */
 function shared<T>(make: (json: string) => T): (json: string) => T {
   const known = new BoundedMap<string, T>(SHARED_MAX);
-  return (json) => {
-    let value = known.get(json);
-    if (value === undefined) known.set(json, (value = make(json)));
-    return value;
-  };
+  return (json) => getOrInsert(known, json, () => make(json));
 }
 
 const sharedTaints = shared((json) => JSON.parse(json) as readonly Taint[]);

@@ -1,4 +1,4 @@
-import { equalJson } from '@naru/api';
+import { equalJson, getOrInsert } from '@naru/api';
 import { topologyEventKinds } from '../framework/cluster-event.ts';
 import type { NodeInfo } from '../framework/node-info.ts';
 import {
@@ -38,8 +38,7 @@ class TopologyCounts {
   add(node: NodeInfo | undefined, topologyKey: string, amount: number): void {
     const value = node?.labels[topologyKey];
     if (value === undefined) return;
-    let values = this.#byKey.get(topologyKey);
-    if (values === undefined) this.#byKey.set(topologyKey, (values = new Map()));
+    const values = getOrInsert(this.#byKey, topologyKey, () => new Map());
     const now = (values.get(value) ?? 0) + amount;
     if (now === 0) values.delete(value);
     else values.set(value, now);

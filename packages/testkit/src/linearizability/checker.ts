@@ -159,14 +159,8 @@ interface PendingClasses<I, O> {
 
 /** Groups the pending operations by equal input. Their indexes follow those of the completed operations. */
 function pendingClasses<I, O>(all: readonly Operation<I, O>[]): PendingClasses<I, O> {
-  const groups = new Map<string, Operation<I, O>[]>();
-  for (const each of all.toSorted((a, b) => a.call - b.call)) {
-    if (each.output !== undefined) continue;
-    const name = JSON.stringify(each.input);
-    const group = groups.get(name);
-    if (group === undefined) groups.set(name, [each]);
-    else group.push(each);
-  }
+  const pending = all.filter(({ output }) => output === undefined).toSorted((a, b) => a.call - b.call);
+  const groups = Map.groupBy(pending, ({ input }) => JSON.stringify(input));
   const operations = [...groups.values()].flat();
   const offset = all.length - operations.length;
   const classOf: number[] = [];

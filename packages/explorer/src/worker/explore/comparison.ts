@@ -1,5 +1,5 @@
 /** Compares the objects of two runs, except for the fields that may differ without a fault. */
-import { isJsonObject, type Stored } from '@naru/api';
+import { getOrInsert, isJsonObject, type Stored } from '@naru/api';
 import { isIncidental, TOUCH_LABEL } from '../faults/fault.ts';
 
 export interface Observed {
@@ -99,9 +99,7 @@ const knownLeaves = new WeakMap<Stored, readonly Leaf[]>();
 
 /** The fields that hold values. */
 export function leavesOf(object: Stored): readonly Leaf[] {
-  const leaves = knownLeaves.get(object) ?? [...walk(object, '')];
-  knownLeaves.set(object, leaves);
-  return leaves;
+  return getOrInsert(knownLeaves, object, () => [...walk(object, '')]);
 }
 
 const whereIs = (namespace: string): string => (['', 'default'].includes(namespace) ? '' : ` in ${namespace}`);

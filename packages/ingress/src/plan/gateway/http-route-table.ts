@@ -1,4 +1,5 @@
 /** Matches requests against the routes of one Gateway. */
+import { getOrInsert } from '@naru/api';
 import { normalizeHost, normalizePath } from '../model/normal-url.ts';
 import { MATCH_STEPS_MAX } from '../model/path-pattern.ts';
 import type { Protection } from '../model/protection.ts';
@@ -35,12 +36,10 @@ export class HttpRouteTable {
     this.#random = random;
     for (const { listener, secret, protection, attachments } of listeners) {
       const { hostname = '' } = listener;
-      const entry = this.#listeners.get(hostname) ?? { secret, rules: new Map<string, RankedRule[]>() };
-      this.#listeners.set(hostname, entry);
+      const entry = getOrInsert(this.#listeners, hostname, () => ({ secret, rules: new Map<string, RankedRule[]>() }));
       for (const { rules, hostnames } of attachments.values())
         for (const { own, common } of hostnames) {
-          const list = entry.rules.get(common) ?? [];
-          entry.rules.set(common, list);
+          const list = getOrInsert(entry.rules, common, () => []);
           for (const rule of rules) list.push({ ...withProtection(rule, protection), hostRank: specificity(own) });
         }
     }

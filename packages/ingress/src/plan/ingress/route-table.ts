@@ -1,5 +1,5 @@
 /** The table that merges the rules of all Ingresses. */
-import { equalJson, type Ingress, type Stored } from '@naru/api';
+import { equalJson, getOrInsert, type Ingress, type Stored } from '@naru/api';
 import { encodePath, normalizeHost, normalizePath } from '../model/normal-url.ts';
 import type { Protection } from '../model/protection.ts';
 import {
@@ -263,9 +263,7 @@ function readingsOf(path: string): readonly string[] {
 }
 
 function append<K, V>(map: Map<K, V[]>, key: K, value: V): void {
-  const values = map.get(key);
-  if (values === undefined) map.set(key, [value]);
-  else values.push(value);
+  getOrInsert(map, key, () => []).push(value);
 }
 
 const placeOf = ({ object }: IngressRules, { host, path }: IngressRule): string =>

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
-import { UsageError } from '@naru/component';
+import { invalidArgument, UsageError } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import type { HostContext } from '../../base/terminal.ts';
 import { cniPlugins, findCniPluginDir, missingForHostRuntime, refuseMissing } from '../../host/requirements.ts';
@@ -41,10 +41,7 @@ export function chooseHostRuntime(
     return undefined;
   }
   const socket = endpoint.replace(/^unix:\/\//u, '');
-  if (!socket.startsWith('/'))
-    throw new UsageError(
-      `invalid argument ${JSON.stringify(endpoint)} for "--container-runtime-endpoint" flag: must be unix:///PATH`,
-    );
+  if (!socket.startsWith('/')) throw invalidArgument('container-runtime-endpoint', endpoint, 'must be unix:///PATH');
   if (registryFlag !== undefined)
     throw new UsageError(
       `--${registryFlag} cannot be used with --container-runtime-endpoint; set this in the runtime's own configuration`,

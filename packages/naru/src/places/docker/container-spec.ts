@@ -1,5 +1,5 @@
 /** The ports and the privileges of a cluster's container, as flags of `docker create`. Pure. */
-import { UsageError } from '@naru/component';
+import { invalidArgument, type UsageError } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { addressBlockOf } from '../../spec/container-network.ts';
 import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
@@ -47,8 +47,7 @@ export function defaultNodePorts(portBase: number): string {
 
 /** @throws UsageError unless the NodePorts are a range of limited size, apart from the cluster's own ports */
 export function checkNodePorts({ nodePorts, portBase }: Pick<LaunchOptions, 'nodePorts' | 'portBase'>): void {
-  const invalid = (problem: string): UsageError =>
-    new UsageError(`invalid argument ${JSON.stringify(nodePorts)} for "--node-ports" flag: ${problem}`);
+  const invalid = (problem: string): UsageError => invalidArgument('node-ports', nodePorts, problem);
   const [first, last] = (/^([1-9]\d*)-([1-9]\d*)$/u.exec(nodePorts) ?? []).slice(1).map(Number);
   if (first === undefined || last === undefined || first > last || last > PORT_MAX)
     throw invalid('must be FIRST-LAST, as in 30000-30019');

@@ -1,4 +1,4 @@
-import { existsSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { resolves } from '@naru/component';
 import { Client, type Dispatcher } from 'undici';
@@ -6,7 +6,7 @@ import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import type { Successor } from '../handover.ts';
 import type { ClusterStatus } from '../supervisor.ts';
 import type { ControlAction, StopMessage } from './control-server.ts';
-import { controlSocketAddress, controlSocketPath, unlockedSocketPath } from './control-socket.ts';
+import { controlSocketAddress, controlSocketPath } from './control-socket.ts';
 
 const REQUEST_TIMEOUT_MS = 60_000;
 
@@ -95,11 +95,9 @@ export class ControlClient {
   /** @throws NotRunningError, or the system's error if the directory is another user's */
   #address(): Disposable & { readonly path: string } {
     const dataDir = this.#dataDir;
-    if (statSync(controlSocketPath(dataDir), { throwIfNoEntry: false }) !== undefined)
-      return controlSocketAddress(dataDir);
-    const path = unlockedSocketPath(dataDir);
-    if (path === undefined || !existsSync(path)) throw new NotRunningError(`no cluster is running in ${dataDir}`);
-    return { path, [Symbol.dispose]: () => undefined };
+    if (statSync(controlSocketPath(dataDir), { throwIfNoEntry: false }) === undefined)
+      throw new NotRunningError(`no cluster is running in ${dataDir}`);
+    return controlSocketAddress(dataDir);
   }
 
   async #call(method: 'GET' | 'POST', path: string, options: RequestOptions = {}): Promise<unknown> {

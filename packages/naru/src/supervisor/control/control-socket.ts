@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import { closeSync, mkdtempSync, openSync, rmdirSync, symlinkSync, unlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -35,10 +34,4 @@ export function controlSocketAddress(dataDir: string): Disposable & { readonly p
   if (process.platform !== 'linux') return throughLink(dataDir);
   const fd = openSync(dataDir, 'r');
   return { path: `/proc/self/fd/${fd}/${NAME}`, [Symbol.dispose]: () => closeSync(fd) };
-}
-
-/** Where a supervisor of 0.1.0 listens if the path is too long. It holds no lock, so only this socket prevents a second start. */
-export function unlockedSocketPath(dataDir: string): string | undefined {
-  if (!isTooLong(dataDir)) return undefined;
-  return join(tmpdir(), `naru-${createHash('sha256').update(dataDir).digest('hex').slice(0, 16)}.sock`);
 }
