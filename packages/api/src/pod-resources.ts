@@ -148,3 +148,7 @@ export function hasPodLevelRequests(spec: PodSpec | undefined): boolean {
 function setPodLevel(total: Map<string, Quantity>, list: ResourceList | undefined): void {
   for (const [name, amount] of amountsOf(list)) if (isPodLevelResource(name)) total.set(name, amount);
 }
+
+export function formatAmounts(amounts: ReadonlyMap<string, Quantity>): Record<string, string> {
+  return Object.fromEntries([...amounts].map(([name, quantity]) => [name, quantity.toString()]));
+}

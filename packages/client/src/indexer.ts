@@ -15,10 +15,6 @@ export class Indexer<T extends KubeObject> {
     this.addIndex(NAMESPACE, (object) => [namespaceOf(object)]);
   }
 
-  get size(): number {
-    return this.#objects.size;
-  }
-
   /** Adds and populates an index; does nothing if one with that name exists. */
   addIndex(name: string, values: IndexFunction<T>): void {
     if (this.#functions.has(name)) return;

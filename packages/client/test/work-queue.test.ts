@@ -108,7 +108,6 @@ await t.test('WorkQueue', async (t) => {
     t.equal(clock.pending, 0);
     queue.add('a');
     t.equal(await queue.get(), undefined);
-    t.ok(queue.isShutDown);
   });
 });
 

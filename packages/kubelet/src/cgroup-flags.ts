@@ -1,6 +1,6 @@
 /** The kubelet's flags for cgroups and reserved resources. */
 import { cpus, totalmem } from 'node:os';
-import { parseQuantity, tryParseQuantity, type Quantity } from '@naru/api';
+import { formatAmounts, parseQuantity, tryParseQuantity, type Quantity } from '@naru/api';
 import { invalidArgument, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { readOrEmpty } from '@naru/node';
 import { reservableResources, type Reserved } from './plan/node-allocatable.ts';
@@ -73,7 +73,7 @@ function parseReserved(values: Values): Reserved {
     // Within one flag, the last value of a resource applies.
     for (const [name, amount] of new Map(entries)) total.set(name, total.get(name)?.add(amount) ?? amount);
   }
-  return Object.fromEntries([...total].map(([name, amount]) => [name, amount.toString()]));
+  return formatAmounts(total);
 }
 
 function enforcesAllocatable(values: Values, { hasPodCgroups }: { readonly hasPodCgroups: boolean }): boolean {

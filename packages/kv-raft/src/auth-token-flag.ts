@@ -1,4 +1,11 @@
-import { blameFlagAsync, invalidArgument, parseDuration, readAsciiText, readBytes, type UsageError } from '@naru/component';
+import {
+  blameFlagAsync,
+  invalidArgument,
+  parseDuration,
+  readAsciiText,
+  readBytes,
+  type UsageError,
+} from '@naru/component';
 import { isSignMethod, SignedTokens, type SignMethod } from './server/signed-tokens.ts';
 
 /** The parsed value of --auth-token: etcd's simple tokens, or JWTs with their key files. */

@@ -9,7 +9,7 @@ import { slow } from '@naru/testkit/scale';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { describeCluster } from '../src/machine/describe-machine.ts';
-import { NodeClient } from '../src/membership/joining/node-client.ts';
+import { nodeClient } from '../src/membership/joining/node-probe.ts';
 import { awaitServer } from '../src/membership/joining/server-outage.ts';
 import { knownServers, saveServers, ServerTracker } from '../src/membership/joining/server-tracker.ts';
 import { encodeMachines } from '../src/spec/machines.ts';
@@ -46,7 +46,7 @@ await t.test('a node learns the servers from a remembered one when the one that 
   const remembered = await startServer(t, { status: 200, data: listOf(added) });
   await writeKubeconfig(dataDir, joined);
   await saveServers(dataDir, listOf(joined, remembered));
-  await using client = new NodeClient(dataDir);
+  await using client = nodeClient(dataDir);
   await using tracker = new ServerTracker({ client, save: { dataDir, logger: silentLogger() } });
   await eventually(async () => (await knownServers(dataDir)).join() === added);
   t.equal(await tracker.takeOutage(), undefined);
@@ -63,7 +63,7 @@ await t.test('an empty or invalid list does not replace the known servers', asyn
 await t.test('only a node with credentials and without an answer has an outage', async (t) => {
   const dataDir = t.testdir();
   const answer = { status: 503 };
-  await using client = new NodeClient(dataDir);
+  await using client = nodeClient(dataDir);
   await using tracker = new ServerTracker({ client, pollIntervalMs: 10 });
   t.equal(await tracker.takeOutage(), undefined);
   await writeKubeconfig(dataDir, await startServer(t, answer));

@@ -1,9 +1,9 @@
 import {
+  formatAmounts,
   limitRanges,
   parseQuantity,
   podLimits,
   podRequests,
-  type Amounts,
   type Container,
   type LimitRange,
   type PersistentVolumeClaim,
@@ -88,7 +88,10 @@ function subjectsOf(resource: string, object: unknown, type: string): readonly N
       return [...(spec.containers ?? []), ...(spec.initContainers ?? [])].map(({ resources = {} }) => resources);
     case 'Pod':
       return [
-        { requests: textsOf(podRequests(withoutOverhead(spec))), limits: textsOf(podLimits(withoutOverhead(spec))) },
+        {
+          requests: formatAmounts(podRequests(withoutOverhead(spec))),
+          limits: formatAmounts(podLimits(withoutOverhead(spec))),
+        },
       ];
     default:
       return [];
@@ -108,10 +111,6 @@ function problemsOf({ resource: { resource }, object, oldObject }: AdmissionAttr
 
 function withoutOverhead({ overhead: _overhead, ...spec }: PodSpec): PodSpec {
   return spec;
-}
-
-function textsOf(amounts: Amounts): Resources {
-  return Object.fromEntries([...amounts].map(([name, quantity]) => [name, quantity.toString()]));
 }
 
 function check(limit: Limit, requests: Resources, limits: Resources, isChanged: (name: string) => boolean): string[] {

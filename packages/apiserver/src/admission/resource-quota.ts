@@ -3,6 +3,7 @@ import {
   amountsOf,
   deviceClasses,
   firstExtendedClaimAmong,
+  formatAmounts,
   pods,
   quotaEvaluator,
   quotaMatches,
@@ -122,7 +123,7 @@ function checkQuota(quota: Stored<ResourceQuota>, { attributes, evaluator, delta
       attributes,
       `exceeded quota: ${name}, requested: ${print(requested, exceeded)}, used: ${print(used, exceeded)}, limited: ${print(hard, exceeded)}`,
     );
-  const texts = Object.fromEntries([...next].map(([each, amount]) => [each, amount.toString()]));
+  const texts = formatAmounts(next);
   return { ...quota, status: { ...quota.status, used: texts } };
 }
 

@@ -1,4 +1,4 @@
-import { namespaceOf, type GroupResource, type KubeObject, type Model, type Stored } from '@naru/api';
+import { getOrInsert, namespaceOf, type GroupResource, type KubeObject, type Model, type Stored } from '@naru/api';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
 import type { AuthorizationAttributes, Authorizer, Decision } from './authorizer.ts';
@@ -103,9 +103,7 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
     for (const each of binding.subjects) {
       const subject = subjectKey(each, binding.namespace);
       const name = `${binding.namespace}/${subject}`;
-      const known = this.#bySubject.get(name) ?? new Map<string, Grant>();
-      known.set(key, { binding, subject });
-      this.#bySubject.set(name, known);
+      getOrInsert(this.#bySubject, name, () => new Map<string, Grant>()).set(key, { binding, subject });
     }
   }
 

@@ -15,6 +15,7 @@ import {
   type StatusError,
   type UnstructuredObject,
 } from '@naru/api';
+import type { TypeMeta } from '../protobuf/protobuf-codec.ts';
 
 export interface DecodeOptions extends DefaultingOptions {
   readonly fieldValidation: FieldValidation;
@@ -81,11 +82,6 @@ function newOtherKind(value: Record<string, unknown>, given: TypeMeta, expected:
   return newBadRequest(
     `${given.kind} in version ${JSON.stringify(version)} cannot be handled as a ${expected.kind}: ${why}`,
   );
-}
-
-interface TypeMeta {
-  readonly kind: string;
-  readonly apiVersion: string;
 }
 
 function typeMetaOf(value: Record<string, unknown>): TypeMeta {

@@ -83,10 +83,6 @@ export class WorkQueue<K extends string | number> {
     return this.#waiting.size;
   }
 
-  get isShutDown(): boolean {
-    return this.#shutDown;
-  }
-
   add(key: K): void {
     if (this.#shutDown) return;
     this.#metrics?.added(key);

@@ -3,6 +3,7 @@ import {
   customResourceDefinitions,
   equalJson,
   firstExtendedClaimAmong,
+  formatAmounts,
   keyOf,
   pods,
   quotaEvaluator,
@@ -85,7 +86,7 @@ export class ResourceQuotaController extends KeyedLoop {
     const evaluator = quotaEvaluator(kind);
     const nowMs = this.context.clock.now();
     for (const quota of this.#quotas.list(object.metadata.namespace)) {
-      const usageOf = (each: KubeObject): unknown => textsOf(quotaUsage(quota, evaluator, [each], nowMs));
+      const usageOf = (each: KubeObject): unknown => formatAmounts(quotaUsage(quota, evaluator, [each], nowMs));
       if (!equalJson(usageOf(object), usageOf(old))) this.enqueuePaced(keyOf(quota));
     }
   }
@@ -124,7 +125,7 @@ export class ResourceQuotaController extends KeyedLoop {
       addAmounts(usage, quotaUsage(quota, evaluator, objects, nowMs, related));
       // A terminating pod stops counting after its grace period, without a change to any object.
       const terminating = objects.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
-      const usageAt = (ms: number): unknown => textsOf(quotaUsage(quota, evaluator, terminating, ms));
+      const usageAt = (ms: number): unknown => formatAmounts(quotaUsage(quota, evaluator, terminating, ms));
       fallsWithTime ||= !equalJson(usageAt(nowMs), usageAt(Infinity));
     }
     this.pace(key, counted);
@@ -136,8 +137,4 @@ export class ResourceQuotaController extends KeyedLoop {
     if (updated === undefined) return {};
     return lowers(quota, status) ? { requeueAfterMs: RECOUNT_MS } : resync;
   }
-}
-
-function textsOf(amounts: ReadonlyMap<string, Quantity>): Record<string, string> {
-  return Object.fromEntries([...amounts].map(([name, quantity]) => [name, quantity.toString()]));
 }

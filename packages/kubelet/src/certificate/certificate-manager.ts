@@ -1,9 +1,9 @@
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Client } from '@naru/client';
-import { backoffMs, type Clock, type Logger } from '@naru/component';
+import { backoffMs, type Clock, type Logger, type KeyPairPem } from '@naru/component';
 import type { CertificateMetrics } from './certificate-metrics.ts';
-import { validityOf, type CertificateStore, type StoredPair } from './certificate-store.ts';
+import { validityOf, type CertificateStore } from './certificate-store.ts';
 import { obtainCertificate, type CertificateSpec } from './obtain-certificate.ts';
 
 const retry = { baseMs: 2000, maxMs: 60_000, jitter: 0.1 } as const;
@@ -54,13 +54,13 @@ export class CertificateManager {
   }
 
   /** The rotation deadline: 70 to 90% of the certificate's lifetime, jittered so that nodes do not all rotate together. */
-  #deadlineOf(pair: StoredPair | undefined): number {
+  #deadlineOf(pair: KeyPairPem | undefined): number {
     if (pair === undefined || !this.#isForHosts(pair)) return -Infinity;
     const { notBeforeMs, notAfterMs } = validityOf(pair);
     return notBeforeMs + (notAfterMs - notBeforeMs) * (0.7 + 0.2 * this.#options.random());
   }
 
-  #isForHosts({ cert }: StoredPair): boolean {
+  #isForHosts({ cert }: KeyPairPem): boolean {
     const certificate = new X509Certificate(cert);
     return this.#options.hosts.every(
       (host) => (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined,

@@ -1,16 +1,10 @@
 import { X509Certificate } from 'node:crypto';
 import { mkdir, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isKeyPair, syncDirectory, writeDurably } from '@naru/component';
-
-/** PEM text for node:tls. When read from the store, both fields hold the whole file, with certificate and key. */
-export interface StoredPair {
-  readonly cert: string;
-  readonly key: string;
-}
+import { isKeyPair, syncDirectory, writeDurably, type KeyPairPem } from '@naru/component';
 
 /** The certificate's validity period. */
-export function validityOf({ cert }: StoredPair): { readonly notBeforeMs: number; readonly notAfterMs: number } {
+export function validityOf({ cert }: KeyPairPem): { readonly notBeforeMs: number; readonly notAfterMs: number } {
   const { validFrom, validTo } = new X509Certificate(cert);
   return { notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
 }
@@ -34,7 +28,7 @@ export class CertificateStore {
   }
 
   /** Reads the current certificate and key. Undefined if they are missing or damaged, so that a new certificate is requested. */
-  async read(): Promise<StoredPair | undefined> {
+  async read(): Promise<KeyPairPem | undefined> {
     const pem = await readFile(this.current, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined;
       throw error;
@@ -42,7 +36,7 @@ export class CertificateStore {
     return pem === undefined || !isKeyPair({ cert: pem, key: pem }) ? undefined : { cert: pem, key: pem };
   }
 
-  async write({ cert, key }: StoredPair, nowMs: number): Promise<void> {
+  async write({ cert, key }: KeyPairPem, nowMs: number): Promise<void> {
     await mkdir(this.#dir, { recursive: true });
     const time = new Date(nowMs).toISOString().slice(0, 19).replaceAll(/[T:]/gu, '-');
     const file = `${this.#name}-${time}.pem`;

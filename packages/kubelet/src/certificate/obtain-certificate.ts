@@ -1,7 +1,6 @@
 import { certificateSigningRequests, signerNames } from '@naru/api';
 import type { Client } from '@naru/client';
-import { alternativeNames, backoffMs, newCertificateRequest, type Clock } from '@naru/component';
-import type { StoredPair } from './certificate-store.ts';
+import { alternativeNames, backoffMs, newCertificateRequest, type Clock, type KeyPairPem } from '@naru/component';
 
 /** How long to wait for a CertificateSigningRequest to be signed before giving up on it, as upstream. */
 const REQUEST_TIMEOUT_MS = 15 * 60_000;
@@ -25,7 +24,7 @@ interface Context {
  * Generates a key and obtains its certificate with a CertificateSigningRequest.
  * @throws Error if the request is denied, fails or times out
  */
-export async function obtainCertificate(wanted: CertificateSpec, context: Context): Promise<StoredPair> {
+export async function obtainCertificate(wanted: CertificateSpec, context: Context): Promise<KeyPairPem> {
   const { nodeName, purpose, hosts } = wanted;
   const { client, signal } = context;
   const subject = [{ O: ['system:nodes'] }, { CN: [`system:node:${nodeName}`] }];

@@ -16,7 +16,6 @@ export function readMachine(rootDir: string): Machine {
     cpu: cpus().length,
     memoryBytes: totalmem(),
     ephemeralStorageBytes: fileSystemSize(statfsSync(rootDir)).capacityBytes,
-    hostname: hostname().toLowerCase(),
     architecture: architectures[arch()] ?? arch(),
     kernelVersion: release(),
     osImage,

@@ -22,7 +22,6 @@ export interface Machine {
   readonly cpu: number;
   readonly memoryBytes: number;
   readonly ephemeralStorageBytes: number;
-  readonly hostname: string;
   /** The GOARCH name, such as `amd64` or `arm64`. */
   readonly architecture: string;
   readonly kernelVersion: string;

@@ -24,7 +24,7 @@ import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest }
 import type { ContainerLog } from '../log/container-log.ts';
 import { readLog } from '../log/log-reader.ts';
 import { statsSummary } from '../plan/stats-summary.ts';
-import { queryOf, serveStreams } from '../streaming/streaming.ts';
+import { queryOf, serveStreams, type ContainerRoute } from '../streaming/streaming.ts';
 import { parseLogQuery, type LogQuery } from './log-query.ts';
 import type { NodeApi } from './node-api.ts';
 import { serveMetrics } from './serve-metrics.ts';
@@ -51,10 +51,6 @@ export interface KubeletServerOptions {
   readonly logger: Logger;
   /** The directory served at /logs/. Default: the endpoint is disabled. */
   readonly systemLogFolder?: string | undefined;
-}
-
-interface LogRoute {
-  Params: { namespace: string; pod: string; container: string };
 }
 
 /** The kubelet's HTTPS API: /healthz, /pods, /metrics, /stats, /containerLogs, /exec, /attach and /portForward. */
@@ -119,7 +115,7 @@ export class KubeletServer implements AsyncDisposable {
   #serveDebugging(): void {
     const options = this.#options;
     if (options.systemLogFolder !== undefined) serveSystemLogs(this.#app, options.systemLogFolder);
-    this.#app.get<LogRoute>(
+    this.#app.get<ContainerRoute>(
       '/containerLogs/:namespace/:pod/:container',
       async (request, reply) => await this.#containerLogs(request, reply),
     );
@@ -220,7 +216,7 @@ export class KubeletServer implements AsyncDisposable {
     await this.#app.close();
   }
 
-  async #containerLogs(request: FastifyRequest<LogRoute>, reply: FastifyReply): Promise<FastifyReply> {
+  async #containerLogs(request: FastifyRequest<ContainerRoute>, reply: FastifyReply): Promise<FastifyReply> {
     const text = async (code: number, message: string): Promise<FastifyReply> =>
       await reply.code(code).type('text/plain; charset=utf-8').send(`${message}\n`);
     const query = parseLogQuery(queryOf(request), this.#options.clock.now());

@@ -26,7 +26,7 @@ interface StreamingOptions {
   readonly stop: AbortSignal;
 }
 
-interface ContainerRoute {
+export interface ContainerRoute {
   Params: { namespace: string; pod: string; container: string };
 }
 

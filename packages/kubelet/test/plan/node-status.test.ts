@@ -18,7 +18,6 @@ await t.test(
         cpu: 2,
         memoryBytes: 4 * 2 ** 30,
         ephemeralStorageBytes: 10 * 2 ** 30,
-        hostname: 'n',
         architecture: 'amd64',
         kernelVersion: '6',
         osImage: 'x',

@@ -26,7 +26,7 @@ export class DeviceSelectors {
   evaluate(expression: string, target: PoolDevice): SelectorResult {
     const compiled = getOrInsert(this.#compiled, expression, () => ({
       program: this.#cel.compileDeviceSelector(expression),
-      verdicts: new WeakMap<PoolDevice, SelectorResult>(),
+      verdicts: new WeakMap<PoolDevice, boolean | Error>(),
     }));
     const { program, verdicts } = compiled;
     let verdict = verdicts.get(target);

@@ -35,8 +35,6 @@ export interface KvModelOptions {
   readonly revisions: 'checked' | 'opaque';
   /** `checked` only: the revisions of acknowledged writes. A pending write cannot have created one of them. */
   readonly answeredRevisions?: ReadonlySet<number>;
-  /** `checked` only: the store's revision at the start of the history. Default 1, an empty store. */
-  readonly initialRevision?: number;
 }
 
 /** A sequential model of etcd: puts, ranges at the latest revision, deletes, txns that compare mod revisions, and leases. */
@@ -50,7 +48,7 @@ export class KvModel implements Model<KvState, KvInput, KvOutput> {
     this.#checked = options.revisions === 'checked';
     this.#answered = options.answeredRevisions ?? new Set();
     this.initial = {
-      revision: this.#checked ? (options.initialRevision ?? 1) : 0,
+      revision: this.#checked ? 1 : 0,
       keys: new Map(),
       leases: new Set(),
     };

@@ -28,13 +28,11 @@ export type Webhook = Model<'V1MutatingWebhook'>;
 
 export interface CompiledWebhook {
   readonly webhook: Webhook;
-  /** Name of the webhook configuration that contains the webhook. */
-  readonly configuration: string;
   readonly conditions: readonly CompiledCondition[];
 }
 
-export function compileWebhook(webhook: Webhook, configuration: string): CompiledWebhook {
-  return { webhook, configuration, conditions: compileConditions(webhook.matchConditions) };
+export function compileWebhook(webhook: Webhook): CompiledWebhook {
+  return { webhook, conditions: compileConditions(webhook.matchConditions) };
 }
 
 interface AdmissionResponse {

@@ -21,8 +21,8 @@ export class WebhookSource<T extends Configuration> {
     if (revision === this.#revision) return this.#webhooks;
     const configurations = store.list(this.#resource);
     const byName = configurations.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
-    this.#webhooks = byName.flatMap(({ metadata, webhooks = [] }) =>
-      webhooks.map((webhook) => compileWebhook(webhook as Webhook, metadata.name)),
+    this.#webhooks = byName.flatMap(({ webhooks = [] }) =>
+      webhooks.map((webhook) => compileWebhook(webhook as Webhook)),
     );
     this.#revision = revision;
     return this.#webhooks;

@@ -272,9 +272,9 @@ export class Comparison {
         // A fault may change the number of updates, but not whether the status is up to date.
         const isGeneration = path.endsWith('.observedGeneration');
         const shown = isGeneration ? (value === metadata.generation ? 'current' : 'outdated') : value;
-        const values = group.fields.get(mask(path)) ?? [];
-        values.push(JSON.stringify(typeof shown === 'string' ? mask(shown) : shown));
-        group.fields.set(mask(path), values);
+        getOrInsert(group.fields, mask(path), () => []).push(
+          JSON.stringify(typeof shown === 'string' ? mask(shown) : shown),
+        );
       }
     }
     return groups;

@@ -14,7 +14,6 @@ export function hollowMachine(nodeName: string): Machine {
     cpu: 4000,
     memoryBytes: 16 * TEBIBYTE,
     ephemeralStorageBytes: 64 * TEBIBYTE,
-    hostname: nodeName,
     architecture: 'amd64',
     kernelVersion: '6.12.0',
     osImage: 'naru hollow node',

@@ -1,16 +1,23 @@
+import { join } from 'node:path';
 import { nodes, type Node } from '@naru/api';
 import { hasHeartbeat, hasStarted, healthCheckFailure, passesHealthCheck } from '../../health/health-probe.ts';
 import type { HeartbeatCheck, Probe } from '../../health/readiness.ts';
 import type { Worker } from '../../machine/machine.ts';
+import { identityFiles } from '../../spec/join-options.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import type { NodeClient } from './node-client.ts';
+import { LazyClient } from '../../state/lazy-client.ts';
+import { REQUEST_TIMEOUT_MS } from './server-outage.ts';
+
+/** The API client of a joined node's supervisor, with the kubelet's credentials. */
+export const nodeClient = (dataDir: string): LazyClient =>
+  new LazyClient({ dataDir, kubeconfig: join(dataDir, identityFiles.kubelet), timeoutMs: REQUEST_TIMEOUT_MS });
 
 /** Checks the health of a joined node. It reads the Node's Ready condition with the kubelet's credentials. */
 export class NodeProbe implements Probe {
   readonly #node: Worker;
-  readonly #client: NodeClient;
+  readonly #client: LazyClient;
 
-  constructor(node: Worker, client: NodeClient) {
+  constructor(node: Worker, client: LazyClient) {
     this.#client = client;
     this.#node = node;
   }

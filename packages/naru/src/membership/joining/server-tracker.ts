@@ -5,7 +5,7 @@ import { readServerList, writeDurably, type Logger } from '@naru/component';
 import { pause } from '@naru/component/poll';
 import { files } from '../../spec/data-dir-layout.ts';
 import { decodeMachines, MACHINES } from '../../spec/machines.ts';
-import type { NodeClient } from './node-client.ts';
+import type { LazyClient } from '../../state/lazy-client.ts';
 import { outageOf } from './server-outage.ts';
 
 /** Nodes may only get the list of machines, not watch it. */
@@ -25,7 +25,7 @@ export async function saveServers(dataDir: string, data: Readonly<Record<string,
 }
 
 interface ServerTrackerOptions {
-  readonly client: Pick<NodeClient, 'get'>;
+  readonly client: Pick<LazyClient, 'get'>;
   /** Where to save the servers. Only the node's supervisor does that. */
   readonly save?: { readonly dataDir: string; readonly logger: Logger };
   /** Default: 5 s. */

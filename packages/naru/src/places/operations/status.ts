@@ -13,8 +13,7 @@ import { describeOverlaps } from '../../host/network/route-overlaps.ts';
 import { hasAddress } from '../../host/port-conflict.ts';
 import type { Machine, ControlPlane, Worker } from '../../machine/machine.ts';
 import { describeSurvival } from '../../membership/control-plane/survival.ts';
-import { NodeClient } from '../../membership/joining/node-client.ts';
-import { NodeProbe } from '../../membership/joining/node-probe.ts';
+import { nodeClient, NodeProbe } from '../../membership/joining/node-probe.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { backupSettings } from '../../spec/options.ts';
@@ -67,7 +66,7 @@ async function lostAddress(address: string | undefined, context: CommandContext)
 
 async function* workerFindings(worker: Worker, context: CommandContext): AsyncGenerator<Finding> {
   const { dataDir, nodeIp, nodeName } = worker.options;
-  await using client = new NodeClient(dataDir);
+  await using client = nodeClient(dataDir);
   yield* await lostAddress(nodeIp, context);
   yield* await new NodeProbe(worker, client).readNode().then(
     (node) => faults(...describeConditions([node])),

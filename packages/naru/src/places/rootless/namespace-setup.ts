@@ -2,7 +2,7 @@
 import { lstat, mkdir, readFile, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { services } from '@naru/api';
-import { EventRecorder, loadKubeconfig, RestClient } from '@naru/client';
+import { EventRecorder } from '@naru/client';
 import { writeDurably, type Logger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { readOrEmpty, runProgram } from '@naru/node';
@@ -10,8 +10,8 @@ import { findLeftovers } from '../../host/processes/process-table.ts';
 import { loopbackPorts } from '../../host/registries/registry-hosts.ts';
 import { slirp } from '../../spec/address-ranges.ts';
 import { containerNetwork } from '../../spec/container-network.ts';
-import { files } from '../../spec/data-dir-layout.ts';
 import { HOST_NAME } from '../../spec/host-name.ts';
+import { adminClient } from '../../state/admin-client.ts';
 import type { NamespacedCluster } from '../place.ts';
 import { CGROUP_ROOT, type CgroupSource } from './delegated-cgroup.ts';
 import { PortPublisher, RootlessKitPorts, type Port } from './port-publisher.ts';
@@ -107,7 +107,7 @@ export async function reportUnpublishedPort(
 ): Promise<void> {
   logger.warn({ protocol, port, reason }, 'cannot publish a port on the host; retrying');
   try {
-    await using client = new RestClient(await loadKubeconfig(join(dataDir, files.adminKubeconfig)));
+    await using client = await adminClient(dataDir, undefined);
     const service = (await client.list(services)).items.find(({ spec }) =>
       spec?.ports?.some((each) => each.nodePort === port && each.protocol?.toLowerCase() === protocol),
     );

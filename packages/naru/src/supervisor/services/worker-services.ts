@@ -3,8 +3,7 @@ import type { Logger } from '@naru/component';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { isNotifying } from '../../host/systemd/notify.ts';
 import type { Worker } from '../../machine/machine.ts';
-import { NodeClient } from '../../membership/joining/node-client.ts';
-import { NodeProbe } from '../../membership/joining/node-probe.ts';
+import { nodeClient, NodeProbe } from '../../membership/joining/node-probe.ts';
 import { knownServers, ServerTracker } from '../../membership/joining/server-tracker.ts';
 import type { MachineServices } from './machine-services.ts';
 import { monitoredWorker } from './monitoring/monitored-machine.ts';
@@ -13,7 +12,7 @@ import { monitoredWorker } from './monitoring/monitored-machine.ts';
 export function workerServices(worker: Worker, context: CommandContext, logger?: Logger): MachineServices {
   const { dataDir, server, nodeName } = worker.options;
   const owned = new AsyncDisposableStack();
-  const client = owned.use(new NodeClient(dataDir));
+  const client = owned.use(nodeClient(dataDir));
   const tracker = owned.use(new ServerTracker({ client, ...(logger && { save: { dataDir, logger } }) }));
   const probe = new NodeProbe(worker, client);
   return {

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { namespaces, roleBindings, type KubeObject, type Named } from '@naru/api';
 import { pageDirOf } from '@naru/bundler';
-import { followKubeconfig, loadKubeconfig, RestClient } from '@naru/client';
+import { followKubeconfig } from '@naru/client';
 import { createLogger, systemEnvironment, type HostPort } from '@naru/component';
 import type { ControlPlane as ShownControlPlane } from '@naru/dashboard';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
@@ -11,12 +11,12 @@ import type { HealthProbe } from '../../../health/health-probe.ts';
 import { readMemoryUse } from '../../../health/memory-use.ts';
 import type { ControlPlane } from '../../../machine/machine.ts';
 import { files } from '../../../spec/data-dir-layout.ts';
+import { adminClient } from '../../../state/admin-client.ts';
 import type { StoreObserver } from '../../../store/observer/store-observer.ts';
 
 const USER = 'system:dashboard';
 /** The ClusterRole with the dashboard's write permissions, which are bound only in the example's namespace. */
 const EXAMPLE_ROLE = 'system:dashboard-example';
-const GRANT_TIMEOUT_MS = 10_000;
 export const EXAMPLE_FILE = join('examples', 'dashboard.yaml');
 
 /** The example's path as a user in `cwd` would type it. */
@@ -40,8 +40,7 @@ export interface HostedDashboard extends AsyncDisposable {
 
 /** The dashboard's identity cannot create namespaces or grant roles, so the admin does this one fixed step for it. */
 async function grantExample({ options, server }: ControlPlane, namespace: Named<KubeObject>): Promise<void> {
-  const admin = await loadKubeconfig(join(options.dataDir, files.adminKubeconfig));
-  await using client = new RestClient({ ...admin, server, timeoutMs: GRANT_TIMEOUT_MS });
+  await using client = await adminClient(options.dataDir, server);
   const { name } = namespace.metadata;
   const apiGroup = 'rbac.authorization.k8s.io';
   const binding = {

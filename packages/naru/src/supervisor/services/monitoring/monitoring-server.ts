@@ -20,9 +20,9 @@ import {
 } from '@naru/component';
 import { REPORT_PATH } from '../../../spec/ports.ts';
 import { metricsUrlOf, type ProcessSpec } from '../../../spec/process-spec.ts';
+import { LazyClient } from '../../../state/lazy-client.ts';
 import type { ProcessStatus } from '../../processes/managed-process.ts';
 import type { MonitoredMachine } from './monitored-machine.ts';
-import { ReviewClient } from './review-client.ts';
 import { ScrapeAccess, type Decision } from './scrape-access.ts';
 import { SupervisorMetrics } from './supervisor-metrics.ts';
 import { PROCESS_PATH, targetGroups } from './targets.ts';
@@ -52,7 +52,7 @@ export class MonitoringServer implements AsyncDisposable {
   readonly #options: MonitoringOptions;
   readonly #clientCa: DynamicTls;
   readonly #certificate: DynamicTls;
-  readonly #reviews: ReviewClient;
+  readonly #reviews: LazyClient;
   readonly #access: ScrapeAccess;
   readonly #metrics: SupervisorMetrics;
   readonly #servers: Server[] = [];
@@ -67,7 +67,8 @@ export class MonitoringServer implements AsyncDisposable {
     const clock = systemClock;
     this.#clientCa = clientCa;
     this.#certificate = new DynamicTls({}, async () => await readTlsFiles(machine.certificate));
-    this.#reviews = new ReviewClient(machine, logger);
+    const { dataDir, reviewerKubeconfig: kubeconfig } = machine;
+    this.#reviews = new LazyClient({ dataDir, kubeconfig, logger, userAgent: 'naru-monitoring' });
     const authority = new CertificateAuthority(clientCa);
     this.#access = new ScrapeAccess({ authority, client: this.#reviews, clock, logger });
     this.#metrics = new SupervisorMetrics(machine, clock);
