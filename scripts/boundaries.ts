@@ -180,6 +180,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/component/http2',
   '@naru/component/lenient-agent',
   '@naru/component/message-of',
+  '@naru/component/order',
   '@naru/component/poll',
   '@naru/component/run-bundle',
   '@naru/component/self-signed-certificate',

@@ -14,6 +14,8 @@ export { http, https, keepParsingWhilePaused, refusePlainHttp, withoutSchemas } 
 export { isPortInUse, listen } from './http/listen.ts';
 export { cachedLookup } from './http/name-lookup.ts';
 export { sharePort } from './http/shared-port.ts';
+export { drained } from './http/drained.ts';
+export { readAtMost, responseText } from './http/response-text.ts';
 export { splitLines } from './http/split-lines.ts';
 export { batchWrites, joinSockets, relaySockets } from './http/join-sockets.ts';
 export { onUpgrade, STREAM_DRAIN_MS, upgradeResponse } from './http/upgrades.ts';

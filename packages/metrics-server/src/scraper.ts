@@ -4,6 +4,7 @@ import {
   clientTlsOptions,
   formatHostPort,
   RenewedConnections,
+  responseText,
   timeoutSignal,
   type Clock,
   type DynamicTls,
@@ -123,14 +124,7 @@ export class Scraper implements AsyncDisposable {
     const port = status?.daemonEndpoints?.kubeletEndpoint?.Port ?? 10_250;
     const url = `https://${formatHostPort({ host: address, port })}/metrics/resource`;
     const { statusCode, body } = await request(url, { dispatcher: this.#connections.current, signal });
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    for await (const chunk of body as AsyncIterable<Buffer>) {
-      bytes += chunk.length;
-      if (bytes > RESPONSE_BYTES_MAX) throw new Error('the response is too large');
-      chunks.push(chunk);
-    }
-    const text = Buffer.concat(chunks).toString();
+    const text = await responseText(body, RESPONSE_BYTES_MAX, 'the response is too large');
     if (statusCode !== 200) throw new Error(`request failed with status ${statusCode}: ${text.slice(0, 200)}`);
     return text;
   }

@@ -1,9 +1,8 @@
 /** The client for one group version of an extension API server. It fetches the discovery and OpenAPI documents. */
 import { isConditionTrue, type APIService } from '@naru/api';
-import { RenewedConnections, timeoutSignal, type DynamicTls } from '@naru/component';
+import { RenewedConnections, responseText, timeoutSignal, type DynamicTls } from '@naru/component';
 import type { Agent, buildConnector } from 'undici';
 import type { UserInfo } from '../authentication/authenticator.ts';
-import { responseText } from '../webhook/response-text.ts';
 import { aggregatedResources, type LegacyResource } from './aggregated-resources.ts';
 import { remoteServiceOf, type GroupVersion } from './api-services.ts';
 import { aggregatorUser, connectorOf, newAgent, userHeaders } from './remote-client.ts';

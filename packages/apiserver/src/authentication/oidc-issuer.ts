@@ -1,8 +1,7 @@
 /** Verifies the tokens of one OIDC issuer. Its signing keys come from its discovery document (OpenID Connect Discovery 1.0). */
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
-import { checkJwtKeySize, isJwtSignedBy, timeoutSignal } from '@naru/component';
+import { checkJwtKeySize, isJwtSignedBy, responseText, timeoutSignal } from '@naru/component';
 import { interceptors, request, type Dispatcher } from 'undici';
-import { responseText } from '../webhook/response-text.ts';
 
 const TIMEOUT_MS = 30_000;
 const RESPONSE_BYTES_MAX = 1024 * 1024;

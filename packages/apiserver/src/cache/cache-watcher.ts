@@ -1,7 +1,7 @@
 import { newExpired, type StatusError } from '@naru/api';
 import type { BodyWriter } from '@naru/component/http2';
-import { Backlog, type BacklogLimit, type Steps } from '@naru/component';
-import { drained, writeSteps } from '../long-work/write-steps.ts';
+import { Backlog, drained, type BacklogLimit, type Steps } from '@naru/component';
+import { writeSteps } from '../long-work/write-steps.ts';
 import {
   encodeFrame,
   encodeControlFrame,

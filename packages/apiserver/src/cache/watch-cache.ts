@@ -7,6 +7,7 @@
  */
 import { getOrInsert, newExpired, parseJson, type Stored, type UnstructuredObject } from '@naru/api';
 import sortedBtree from 'sorted-btree';
+import { firstIndex } from '@naru/component/order';
 import { CorruptObjectError, newStorageReadError } from '../storage/corrupt-object.ts';
 import { readObject, spliceRevision } from '../storage/object-codec.ts';
 import { prefixEnd } from '../storage/keys.ts';
@@ -466,14 +467,7 @@ export class WatchCache {
 
   /** Index of the first change after `revision`. */
   #firstAfter(revision: number): number {
-    let low = this.#historyStart;
-    let high = this.#history.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#history[middle]?.revision ?? 0) <= revision) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return firstIndex(this.#historyStart, this.#history.length, (i) => (this.#history[i]?.revision ?? 0) > revision);
   }
 }
 

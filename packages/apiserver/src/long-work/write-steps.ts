@@ -1,5 +1,5 @@
 import type { BodyWriter } from '@naru/component/http2';
-import type { Steps } from '@naru/component';
+import { drained, type Steps } from '@naru/component';
 
 /** Bytes gathered into one write. TLS encrypts all of a write at once. */
 export const WRITE_BYTES = 128 * 1024;
@@ -26,17 +26,4 @@ export function* writeSteps(
     } else if (!areCheap) yield;
   }
   return Buffer.concat(gathered, size);
-}
-
-export async function drained(output: BodyWriter): Promise<void> {
-  if (output.destroyed || output.closed) return;
-  await new Promise<void>((resolve) => {
-    const done = (): void => {
-      output.off('drain', done);
-      output.off('close', done);
-      resolve();
-    };
-    output.on('drain', done);
-    output.on('close', done);
-  });
 }

@@ -8,6 +8,7 @@ import {
   readKubeconfig,
   readText,
   RenewedConnections,
+  responseText,
   timeoutSignal,
   TokenFile,
   UsageError,
@@ -17,7 +18,6 @@ import {
 import { lenientAgent } from '@naru/component/lenient-agent';
 import { request, type Agent } from 'undici';
 import { validateSchema } from '@naru/api';
-import { responseText } from './response-text.ts';
 
 export interface ReviewWebhookConfig {
   readonly server: string;

@@ -3,10 +3,9 @@ import { once } from 'node:events';
 import { posix } from 'node:path';
 import { BoundedMap, getOrInsert, type Model, parseJson } from '@naru/api';
 import { request, type Agent, type Dispatcher } from 'undici';
-import { startTimeout, type RestClientMetrics, type VirtualTime } from '@naru/component';
+import { responseText, startTimeout, type RestClientMetrics, type VirtualTime } from '@naru/component';
 import { lenientAgent } from '@naru/component/lenient-agent';
 import type { StoredObjects } from '../cache/stored-objects.ts';
-import { responseText } from './response-text.ts';
 import { originOf, ServiceResolver, type ServiceResolverOptions } from './service-resolver.ts';
 import { verifyingConnector } from './verifying-connector.ts';
 

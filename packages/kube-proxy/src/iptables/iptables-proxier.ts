@@ -4,14 +4,15 @@ import type { Logger } from '@naru/component';
 import { hashName } from '../hash-name.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { planPort, type IptablesOptions } from '../plan/iptables-rules.ts';
+import { planPort } from '../plan/iptables-rules.ts';
 import { IptablesTables } from '../plan/iptables-tables.ts';
+import type { RuleOptions } from '../plan/nftables-rules.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
 import type { Iptables } from './iptables.ts';
 
 const ROUTE_LOCALNET = '/proc/sys/net/ipv4/conf/all/route_localnet';
 
-interface IptablesProxierOptions extends Omit<IptablesOptions, 'hash'> {
+interface IptablesProxierOptions extends Omit<RuleOptions, 'hash'> {
   readonly iptables: Iptables;
   readonly masqueradeBit: number;
   /** The IP families in which every local address serves NodePorts. */
@@ -24,7 +25,7 @@ interface IptablesProxierOptions extends Omit<IptablesOptions, 'hash'> {
 /** The iptables proxy mode: maintains the rules by which the kernel forwards Service traffic. Only changed chains are written. */
 export class IptablesProxier implements KernelRules {
   readonly #options: IptablesProxierOptions;
-  readonly #rules: IptablesOptions;
+  readonly #rules: RuleOptions;
   readonly #tables: Readonly<Record<IpFamilyName, IptablesTables>>;
 
   constructor(options: IptablesProxierOptions) {

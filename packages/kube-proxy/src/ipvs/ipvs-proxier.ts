@@ -5,11 +5,12 @@ import type { KernelRules } from '../kernel-proxier.ts';
 import { interfaceAddresses } from '../node-addresses.ts';
 import type { Address } from '../plan/checked-values.ts';
 import { Ipsets } from '../plan/ipsets.ts';
-import { planFilters, type IptablesOptions, type PortRules } from '../plan/iptables-rules.ts';
+import { planFilters, type PortRules } from '../plan/iptables-rules.ts';
 import { IptablesTables } from '../plan/iptables-tables.ts';
 import { ipvsRules, type IpsetName } from '../plan/ipvs-rules.ts';
 import { planServers, withNodeAsSource, type PortServers, type VirtualServer } from '../plan/ipvs-servers.ts';
 import { IpvsTable } from '../plan/ipvs-table.ts';
+import type { RuleOptions } from '../plan/nftables-rules.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
 import type { Ipvs, IpvsSettings } from './ipvs.ts';
 
@@ -20,7 +21,7 @@ export interface IpvsOptions extends IpvsSettings {
   readonly excludeCIDRs: readonly Cidr[];
 }
 
-interface IpvsProxierOptions extends Omit<IptablesOptions, 'hash'>, Pick<IpvsOptions, 'scheduler' | 'excludeCIDRs'> {
+interface IpvsProxierOptions extends Omit<RuleOptions, 'hash'>, Pick<IpvsOptions, 'scheduler' | 'excludeCIDRs'> {
   readonly ipvs: Ipvs;
   readonly iptables: Iptables;
   readonly masqueradeBit: number;

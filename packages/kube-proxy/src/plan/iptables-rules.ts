@@ -2,9 +2,9 @@
  * Plans the iptables rules of one Service port: its own chains, and its rules in the shared chains. Names and structure follow
  * upstream's iptables mode.
  */
-import type { IpFamilyName } from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import type { Backend } from './endpoints.ts';
+import type { RuleOptions } from './nftables-rules.ts';
 import { servicePortName, type ServicePortPlan, type TrafficPolicy } from './service-plan.ts';
 
 export type Table = 'nat' | 'filter';
@@ -16,18 +16,9 @@ export interface PortRules {
   readonly shared: ReadonlyMap<string, readonly string[]>;
 }
 
-export interface IptablesOptions {
-  /** The pod CIDR of each IP family, used to recognize traffic from pods. Without one, pods are treated like other clients. */
-  readonly clusterCIDR: Readonly<Partial<Record<IpFamilyName, string>>>;
-  /** Whether to masquerade all traffic to ClusterIPs. */
-  readonly masqueradeAll: boolean;
-  /** Hashes a long name to 16 characters for use in chain names. */
-  readonly hash: (text: string) => string;
-}
-
 const MARK = '-j KUBE-MARK-MASQ';
 
-export function planPort(plan: ServicePortPlan, options: IptablesOptions): PortRules {
+export function planPort(plan: ServicePortPlan, options: RuleOptions): PortRules {
   const { clusterIP, port, nodePort, backends, internalPolicy, externalPolicy, family } = plan;
   const protocol = plan.protocol.toLowerCase();
   const name = `${servicePortName(plan)}${protocol}`;
@@ -115,7 +106,7 @@ export function planPort(plan: ServicePortPlan, options: IptablesOptions): PortR
  * Plans the filter rules that the iptables and ipvs modes share: the health check node port, and the source ranges. The iptables
  * mode enforces the ranges in the nat table too, so that flushing one table does not open them.
  */
-export function planFilters(plan: ServicePortPlan, { hash }: Pick<IptablesOptions, 'hash'>): PortRules {
+export function planFilters(plan: ServicePortPlan, { hash }: Pick<RuleOptions, 'hash'>): PortRules {
   const { sourceRanges, loadBalancerIPs, port, healthCheckNodePort } = plan;
   const shared = new Map<string, readonly string[]>();
   if (healthCheckNodePort !== 0)

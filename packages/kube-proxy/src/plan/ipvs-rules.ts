@@ -3,7 +3,8 @@
  * Set names follow upstream where it has an equivalent.
  */
 import type { IpFamilyName } from '@naru/api';
-import type { IptablesOptions, PortRules } from './iptables-rules.ts';
+import type { PortRules } from './iptables-rules.ts';
+import type { RuleOptions } from './nftables-rules.ts';
 
 /** The type of each ipset. `CLUSTER-IP` and the two `EXTERNAL-IP` sets hold all served addresses; NodePorts count as external. */
 export const ipsets = {
@@ -26,7 +27,7 @@ export const ipsetOf = (family: IpFamilyName, name: IpsetName): string =>
 
 export function ipvsRules(
   family: IpFamilyName,
-  { clusterCIDR, masqueradeAll }: Pick<IptablesOptions, 'clusterCIDR' | 'masqueradeAll'>,
+  { clusterCIDR, masqueradeAll }: Pick<RuleOptions, 'clusterCIDR' | 'masqueradeAll'>,
 ): PortRules {
   const podCIDR = clusterCIDR[family];
   const match = (name: IpsetName, sides: string): string => `-m set --match-set ${ipsetOf(family, name)} ${sides}`;

@@ -19,7 +19,7 @@ export interface RuleOptions {
   readonly clusterCIDR: Readonly<Partial<Record<IpFamilyName, string>>>;
   /** Whether to masquerade all traffic to ClusterIPs. */
   readonly masqueradeAll: boolean;
-  /** Hashes a name to 8 characters, which keep truncated chain names unique. */
+  /** Hashes a name for use in a chain name: to 8 characters for nftables, and to 16 for iptables. */
   readonly hash: (text: string) => string;
 }
 

@@ -27,7 +27,7 @@ export class CertificateStore {
     return join(this.#dir, `${this.#name}-current.pem`);
   }
 
-  /** Reads the current certificate and key. Undefined if they are missing or damaged, so that a new certificate is requested. */
+  /** Both fields hold the whole file, with certificate and key. Undefined if it is missing or damaged, so that a new one is requested. */
   async read(): Promise<KeyPairPem | undefined> {
     const pem = await readFile(this.current, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined;

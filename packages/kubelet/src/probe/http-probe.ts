@@ -1,4 +1,4 @@
-import { formatHostPort, messageOf, timeoutSignal } from '@naru/component';
+import { formatHostPort, messageOf, readAtMost, timeoutSignal } from '@naru/component';
 import { lenientAgent } from '@naru/component/lenient-agent';
 import { request } from 'undici';
 
@@ -95,14 +95,7 @@ export class HttpProber implements AsyncDisposable {
 }
 
 export async function readSome(body: AsyncIterable<Uint8Array>): Promise<string> {
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const chunk of body) {
-    chunks.push(chunk);
-    bytes += chunk.length;
-    if (bytes >= OUTPUT_BYTES_MAX) break;
-  }
-  return Buffer.concat(chunks).subarray(0, OUTPUT_BYTES_MAX).toString('utf8');
+  return (await readAtMost(body, OUTPUT_BYTES_MAX)).toString();
 }
 
 /** Formats a connection error like Go's net package, so that events match upstream's. */

@@ -1,8 +1,7 @@
 import type { Duplex } from 'node:stream';
-import { messageOf } from '@naru/component';
+import { drained, messageOf } from '@naru/component';
 import type { WebSocket } from 'ws';
 import { channelCodecOf } from './channel-codec.ts';
-import { drained } from './drained.ts';
 import { forwardingError, type PortForwardTarget } from './port-forward.ts';
 
 /** The WebSocket buffer size above which reading from the pod is paused. */

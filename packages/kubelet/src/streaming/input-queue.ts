@@ -1,7 +1,6 @@
 import { Writable } from 'node:stream';
-import type { Cancel, Clock } from '@naru/component';
+import { drained, type Cancel, type Clock } from '@naru/component';
 import type { WebSocket } from 'ws';
-import { drained } from './drained.ts';
 
 /** How often input is read ahead of a program that does not keep up. */
 export const READ_AHEAD_MS = 10_000;

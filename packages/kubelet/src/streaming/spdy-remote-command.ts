@@ -1,7 +1,6 @@
 import type { Duplex } from 'node:stream';
 import type { Status } from '@naru/api';
-import { batchWrites } from '@naru/component';
-import { drained } from './drained.ts';
+import { batchWrites, drained } from '@naru/component';
 import {
   encodeStatus,
   parseSize,

@@ -1,5 +1,5 @@
 import { PassThrough, type Readable, type Writable } from 'node:stream';
-import { drained } from './drained.ts';
+import { drained } from '@naru/component';
 import { SpdyHeaders } from './spdy-headers.ts';
 
 const frameTypes = { synStream: 1, synReply: 2, rstStream: 3, ping: 6, goAway: 7 } as const;

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
+import { ascending } from '@naru/component/order';
 import type { ServerErrorCode } from '@naru/etcd';
 import { BinaryReader, BinaryWriter } from '../codec/binary.ts';
-import { ascending } from '../codec/order.ts';
 import type { KeyRange } from '../mvcc/operation.ts';
 import { readPermission, readText, writePermission, writeText, type AuthOperation } from './auth-operation.ts';
 import { KeySet, type Permission } from './permission.ts';

@@ -1,4 +1,4 @@
-import { ascending } from '../codec/order.ts';
+import { ascending } from '@naru/component/order';
 import { NO_END, type KeyRange } from '../mvcc/operation.ts';
 
 type PermissionType = 'READ' | 'WRITE' | 'READWRITE';

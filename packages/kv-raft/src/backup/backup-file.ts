@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { buffer } from 'node:stream/consumers';
 
 /*
  * The backup file that `etcdctl snapshot save` writes: the member's snapshot stream, followed by a SHA-256.
@@ -55,7 +56,7 @@ export async function verifyChecksum(source: BackupSource): Promise<void> {
   const end = source.size - CHECKSUM_BYTES;
   const hash = createHash('sha256');
   for await (const chunk of source.read(0, end)) hash.update(chunk);
-  const expected = await readAll(source, end, source.size);
+  const expected = await buffer(source.read(end, source.size));
   const actual = hash.digest();
   if (!actual.equals(expected))
     throw new Error(`expected sha256 ${expected.toString('hex')}, got ${actual.toString('hex')}`);
@@ -70,13 +71,7 @@ export async function openBackup(
   if (!hasChecksum(size)) throw new Error('not a kv-raft or etcd snapshot: the trailing checksum is missing');
   if (!options.skipHashCheck) await verifyChecksum(source);
   const end = size - CHECKSUM_BYTES;
-  const length = Number((await readAll(source, end - LENGTH_BYTES, end)).readBigUInt64BE());
+  const length = Number((await buffer(source.read(end - LENGTH_BYTES, end))).readBigUInt64BE());
   if (backupBytes(length) !== size) throw new Error('not a kv-raft or etcd snapshot');
   return source.read(0, length);
-}
-
-async function readAll(source: BackupSource, start: number, end: number): Promise<Buffer> {
-  const parts: Uint8Array[] = [];
-  for await (const part of source.read(start, end)) parts.push(part);
-  return Buffer.concat(parts);
 }

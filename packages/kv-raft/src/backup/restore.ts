@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ascending } from '@naru/component/order';
 import { removeTree } from '@naru/node';
-import { ascending } from '../codec/order.ts';
 import { nodeDisk as disk } from '../disk/node-disk.ts';
 import { clusterIdOf, memberIdOf, Membership, type InitialMember } from '../driver/membership.ts';
 import { VersionArchive } from '../mvcc/version-archive.ts';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
+import { ascending } from '@naru/component/order';
 import { ByteReader, ByteWriter } from '../codec/bytes.ts';
-import { ascending } from '../codec/order.ts';
 import type { MemberInfo, MembershipChange, MembershipErrorCode } from '../consensus.ts';
 import { encodeConfChange, type ConfChange, type ConfChangeSingle } from '../raft/conf-change.ts';
 import type { EntryType } from '../raft/message.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { Logger } from '@naru/component';
-import { ascending } from '../codec/order.ts';
+import { ascending } from '@naru/component/order';
 import type { StateMachine } from '../consensus.ts';
 import type { Disk } from '../disk/disk.ts';
 import { FileSources } from '../disk/file-sources.ts';

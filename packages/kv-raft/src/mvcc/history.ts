@@ -1,4 +1,4 @@
-import { firstIndex } from '../codec/order.ts';
+import { firstIndex } from '@naru/component/order';
 import type { Version } from './version.ts';
 
 /** The key and revision of one change. The key's KeyRecord holds the version itself. */

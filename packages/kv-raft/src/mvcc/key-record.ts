@@ -1,3 +1,4 @@
+import { firstIndex } from '@naru/component/order';
 import type { Place } from '../codec/extent.ts';
 import { isRun, type Run, type VersionArchive } from './version-archive.ts';
 import { Archived, sizeOf, type Version } from './version.ts';
@@ -116,16 +117,10 @@ export class KeyRecord {
 
 /** Returns the index of the last entry that starts at or before revision `main`, or -1. */
 function indexAt(entries: readonly Entry[], main: number): number {
-  let low = 0;
-  let high = entries.length - 1;
+  const last = entries.length - 1;
   // Nearly all reads are at the newest revision.
-  if ((entries[high]?.main ?? 0) <= main) return high;
-  while (low <= high) {
-    const middle = (low + high) >>> 1;
-    if ((entries[middle]?.main ?? 0) <= main) low = middle + 1;
-    else high = middle - 1;
-  }
-  return high;
+  if ((entries[last]?.main ?? 0) <= main) return last;
+  return firstIndex(0, last, (i) => (entries[i]?.main ?? 0) > main) - 1;
 }
 
 /** Returns the index of the first entry that survives compaction. The entry at `compactRevision` must be unpacked. */

@@ -1,4 +1,4 @@
-import { ascending } from '../codec/order.ts';
+import { ascending } from '@naru/component/order';
 import { refuse, type RangeOperation, type RangeResult, type Refusal } from './operation.ts';
 import type { MvccStore } from './store.ts';
 import { ArchivedVersion, valueLength, type Version } from './version.ts';

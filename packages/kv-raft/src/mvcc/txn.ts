@@ -1,4 +1,4 @@
-import { ascending } from '../codec/order.ts';
+import { ascending } from '@naru/component/order';
 import {
   refuse,
   type Comparison,

@@ -1,11 +1,6 @@
 import { NONE, type MsgReadIndex, type MsgReadIndexResp } from './message.ts';
-import { PENDING_READS_MAX } from './read-rounds.ts';
+import { PENDING_READS_MAX, type Read } from './read-rounds.ts';
 import type { RaftState } from './state.ts';
-
-interface Read {
-  readonly from: bigint;
-  readonly context: number;
-}
 
 /** Starts a local ReadIndex request, which yields a ReadState. The request may be dropped silently; the driver retries. */
 export function requestRead(state: RaftState, context: number): void {

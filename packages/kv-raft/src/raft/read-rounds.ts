@@ -1,14 +1,12 @@
-/** A read that is waiting for a quorum to confirm the leader's leadership. */
-interface PendingRead {
+export interface Read {
   readonly from: bigint;
   readonly context: number;
-  readonly index: number;
-  readonly round: number;
 }
 
-interface EarlyRead {
-  readonly from: bigint;
-  readonly context: number;
+/** A read that is waiting for a quorum to confirm the leader's leadership. */
+interface PendingRead extends Read {
+  readonly index: number;
+  readonly round: number;
 }
 
 /** Maximum number of pending reads on the leader. Further requests are dropped, and their senders retry. */
@@ -25,7 +23,7 @@ export class ReadRounds {
   needsBroadcast = false;
   #pending: PendingRead[] = [];
   /** Reads received before the leader committed an entry in its term. Until then its commit index may be stale. */
-  #early: EarlyRead[] = [];
+  #early: Read[] = [];
 
   get size(): number {
     return this.#pending.length + this.#early.length;
@@ -38,11 +36,11 @@ export class ReadRounds {
     this.#pending.push({ ...read, round: this.round });
   }
 
-  postpone(read: EarlyRead): void {
+  postpone(read: Read): void {
     this.#early.push(read);
   }
 
-  takeEarly(): readonly EarlyRead[] {
+  takeEarly(): readonly Read[] {
     return this.#early.splice(0);
   }
 

@@ -1,4 +1,4 @@
-import { firstIndex } from '../codec/order.ts';
+import { firstIndex } from '@naru/component/order';
 import type { FileReader } from '../disk/disk.ts';
 import { BLOCK_HEADER_BYTES } from './snapshot-file.ts';
 

@@ -1,4 +1,4 @@
-import { ascending } from '../codec/order.ts';
+import { ascending } from '@naru/component/order';
 import { NO_END, type KeyRange } from '../mvcc/operation.ts';
 
 /** Sorts after every key, because latin-1 code units are at most 0xff. */

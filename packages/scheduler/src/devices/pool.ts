@@ -8,6 +8,7 @@ import {
   type Node,
   type ResourceSlice,
 } from '@naru/api';
+import { ascending } from '@naru/component/order';
 
 export type Device = Model<'V1Device'>;
 type NodeSelection = Pick<Device, 'nodeName' | 'nodeSelector'>;
@@ -51,13 +52,11 @@ export function selectsNode({ nodeName, nodeSelector }: NodeSelection, node: Nod
   return nodeSelector?.nodeSelectorTerms.some((term) => nodeSelectorTermMatches(term, node)) ?? true;
 }
 
-const compare = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
-
 /** The order of allocation. Devices that must first be attached come last. */
 export const comparePools = (a: Pool, b: Pool): number =>
   Number(a.hasBindingConditions) - Number(b.hasBindingConditions) ||
-  compare(a.driver, b.driver) ||
-  compare(a.name, b.name);
+  ascending(a.driver, b.driver) ||
+  ascending(a.name, b.name);
 
 const amountsOf = (set: string, counters: Model<'V1CounterSet'>['counters']) =>
   Object.entries(counters).map(([name, { value }]) => [`${set}/${name}`, parseQuantity(value).nanos] as const);
@@ -69,7 +68,7 @@ export function newPool(slices: readonly ResourceSlice[], rules: readonly Device
   const generation = slices.reduce((latest, { spec }) => Math.max(latest, spec.pool.generation), 0);
   const specs = slices
     .filter(({ spec }) => spec.pool.generation >= generation)
-    .sort((a, b) => compare(a.metadata.name ?? '', b.metadata.name ?? ''))
+    .sort((a, b) => ascending(a.metadata.name ?? '', b.metadata.name ?? ''))
     .map(({ spec }) => spec);
   const [first] = specs;
   if (first === undefined) return undefined;

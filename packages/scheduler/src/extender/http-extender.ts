@@ -1,5 +1,12 @@
 /** The HTTP client for one extender, using upstream's extender/v1 protocol. */
-import { checkTls, clientTlsOptions, readAsciiText, timeoutSignal, type TlsMaterial } from '@naru/component';
+import {
+  checkTls,
+  clientTlsOptions,
+  readAsciiText,
+  responseText,
+  timeoutSignal,
+  type TlsMaterial,
+} from '@naru/component';
 import { initAndRegularContainers, type Binding, type Node, type Pod, type Stored } from '@naru/api';
 import { lenientAgent } from '@naru/component/lenient-agent';
 import { request, type Agent } from 'undici';
@@ -148,14 +155,8 @@ export class HttpExtender implements AsyncDisposable {
       await body.dump();
       throw new Error(`failed ${verb} with extender at URL ${url}, code ${statusCode}`);
     }
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    for await (const chunk of body as AsyncIterable<Buffer>) {
-      bytes += chunk.length;
-      if (bytes > RESPONSE_BYTES_MAX) throw new Error(`the response from the extender at URL ${url} is too large`);
-      chunks.push(chunk);
-    }
-    return JSON.parse(Buffer.concat(chunks).toString()) as object;
+    const tooLarge = `the response from the extender at URL ${url} is too large`;
+    return JSON.parse(await responseText(body, RESPONSE_BYTES_MAX, tooLarge)) as object;
   }
 }
 

@@ -1,3 +1,4 @@
+import { firstIndex } from '@naru/component/order';
 import type { Model, Operation } from './operation.ts';
 import { PrecedenceList } from './precedence-list.ts';
 import { BitSet } from './bit-set.ts';
@@ -69,15 +70,9 @@ function smallestPrefix<S, I, O>(
 ): Counterexample<I, O> {
   const times = operations.map((each) => each.return).filter((each) => each !== Infinity);
   times.sort((a, b) => a - b);
-  let low = 0;
-  let high = times.length - 1;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const { verdict } = search(model, prefixUntil(operations, times[middle] ?? Infinity), stepsMax);
-    if (verdict === 'violation') high = middle;
-    else low = middle + 1;
-  }
-  const prefix = prefixUntil(operations, times[high] ?? Infinity);
+  const prefixAt = (i: number): readonly Operation<I, O>[] => prefixUntil(operations, times[i] ?? Infinity);
+  const isViolated = (i: number): boolean => search(model, prefixAt(i), stepsMax).verdict === 'violation';
+  const prefix = prefixAt(firstIndex(0, times.length - 1, isViolated));
   const { longest } = search(model, prefix, stepsMax);
   return { partition, operations: prefix.toSorted((a, b) => a.call - b.call), longest };
 }

@@ -1,4 +1,5 @@
 import { getOrInsert } from '@naru/api';
+import { ascending } from '@naru/component/order';
 import {
   branchOf,
   inRange,
@@ -157,7 +158,7 @@ export class KvModel implements Model<KvState, KvInput, KvOutput> {
     op: KvOp & { readonly type: 'range' },
     result: KvOpResult & { readonly type: 'range' },
   ): KvState | undefined {
-    const there = [...before.keys.keys()].filter((key) => inRange(key, op)).toSorted(compareKeys);
+    const there = [...before.keys.keys()].filter((key) => inRange(key, op)).toSorted(ascending);
     if (result.count !== undefined && result.count !== there.length) return undefined;
     const told = op.limit === undefined ? there : there.slice(0, op.limit);
     if (told.length !== result.kvs.length) return undefined;
@@ -172,11 +173,6 @@ export class KvModel implements Model<KvState, KvInput, KvOutput> {
     }
     return state;
   }
-}
-
-/** etcd compares keys bytewise. For the keys used in tests, that equals UTF-16 order. */
-function compareKeys(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }
 
 function withKey(state: KvState, key: string, stored: Stored): KvState {

@@ -1,18 +1,15 @@
+import { firstIndex } from '@naru/component/order';
 import { inRange, type KvEvent, type KvRecord } from './kv-history.ts';
+
+/** An empty store is at revision 1. */
+const FIRST_REVISION = 2;
 
 /** The complete history of a store: the events of every revision, without gaps. */
 export class RevisionLog {
   readonly #events = new Map<number, readonly KvEvent[]>();
   /** All versions of each key, in order. A tombstone has version 0. */
   readonly #versions = new Map<string, KvRecord[]>();
-  readonly #firstRevision: number;
-  #lastRevision: number;
-
-  /** `initialRevision` is the revision of the empty store. */
-  constructor(initialRevision = 1) {
-    this.#firstRevision = initialRevision + 1;
-    this.#lastRevision = initialRevision;
-  }
+  #lastRevision = FIRST_REVISION - 1;
 
   get lastRevision(): number {
     return this.#lastRevision;
@@ -55,22 +52,15 @@ export class RevisionLog {
   }
 
   /** All revisions with their events, in order. */
-  *entries(from = this.#firstRevision): Generator<readonly [number, readonly KvEvent[]]> {
-    for (let revision = Math.max(from, this.#firstRevision); revision <= this.#lastRevision; revision++)
+  *entries(from = FIRST_REVISION): Generator<readonly [number, readonly KvEvent[]]> {
+    for (let revision = Math.max(from, FIRST_REVISION); revision <= this.#lastRevision; revision++)
       yield [revision, this.eventsAt(revision)];
   }
 
   /** The key's value at a revision; undefined if it did not exist then. */
   get(key: string, revision: number): KvRecord | undefined {
     const versions = this.#versions.get(key) ?? [];
-    let low = 0;
-    let high = versions.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((versions[middle]?.modRevision ?? Infinity) <= revision) low = middle + 1;
-      else high = middle;
-    }
-    const found = versions[low - 1];
+    const found = versions[firstIndex(0, versions.length, (i) => (versions[i]?.modRevision ?? 0) > revision) - 1];
     return found === undefined || found.version === 0 ? undefined : found;
   }
 
@@ -87,7 +77,7 @@ export class RevisionLog {
  */
 export function mergeRevisionLog(
   tellings: Iterable<readonly [number, readonly KvEvent[]]>,
-  options: { readonly initialRevision?: number; readonly lastRevision: number },
+  options: { readonly lastRevision: number },
 ): { readonly log: RevisionLog; readonly problems: readonly string[] } {
   const problems: string[] = [];
   const byRevision = new Map<number, readonly KvEvent[]>();
@@ -97,10 +87,9 @@ export function mergeRevisionLog(
     if (other !== undefined && JSON.stringify(other) !== JSON.stringify(events))
       problems.push(`revision ${revision} was reported as ${JSON.stringify(other)} and as ${JSON.stringify(events)}`);
   }
-  const initialRevision = options.initialRevision ?? 1;
-  const log = new RevisionLog(initialRevision);
+  const log = new RevisionLog();
   try {
-    for (let revision = initialRevision + 1; revision <= options.lastRevision; revision++) {
+    for (let revision = FIRST_REVISION; revision <= options.lastRevision; revision++) {
       const events = byRevision.get(revision);
       if (events === undefined) throw new Error(`no watcher received revision ${revision}`);
       log.append(revision, events);

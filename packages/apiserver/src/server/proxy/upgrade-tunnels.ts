@@ -10,6 +10,7 @@ import {
   https,
   joinSockets,
   onUpgrade,
+  readAtMost,
   upgradeResponse,
   type DynamicTls,
   type TlsMaterial,
@@ -229,14 +230,7 @@ function connectionTo(url: string, connect: buildConnector.connector): NonNullab
 }
 
 async function readRefusal(message: IncomingMessage): Promise<UpgradeRefusal> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of message as AsyncIterable<Buffer>) {
-    chunks.push(chunk);
-    bytes += chunk.length;
-    if (bytes > REFUSAL_BYTES_MAX) break;
-  }
-  return { code: message.statusCode ?? 500, text: Buffer.concat(chunks).toString() };
+  return { code: message.statusCode ?? 500, text: (await readAtMost(message, REFUSAL_BYTES_MAX)).toString() };
 }
 
 /** A backend's serving certificate is verified only if a CA is configured. */

@@ -1,5 +1,6 @@
 /** Parses and formats the completion indexes of Indexed Jobs, such as `1,3-5,7`. */
 import type { Pod } from '@naru/api';
+import { firstIndex } from '@naru/component/order';
 
 export const INDEX = 'batch.kubernetes.io/job-completion-index';
 
@@ -42,15 +43,9 @@ export class IndexSet {
 
   /** The lowest index from `index` on that is not in the set. */
   nextAbsent(index: number): number {
-    let [low, high] = [0, this.#ranges.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      const range = this.#ranges[middle];
-      if (range === undefined || index < range.first) high = middle;
-      else if (index > range.last) low = middle + 1;
-      else return range.last + 1;
-    }
-    return index;
+    const ranges = this.#ranges;
+    const range = ranges[firstIndex(0, ranges.length, (i) => index <= (ranges[i]?.last ?? Infinity))];
+    return range === undefined || index < range.first ? index : range.last + 1;
   }
 
   /** Runs of three or more are written as a range. */

@@ -30,6 +30,7 @@ import {
   unique,
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
+import { protocols } from '../networking/protocols.ts';
 import { setServiceDefaults } from './defaults.ts';
 import { copyFields } from '../copy-fields.ts';
 import { validateIpFamilies, validateIpFamiliesUpdate } from './service-families.ts';
@@ -42,7 +43,6 @@ type ServiceSpec = NonNullable<Service['spec']>;
 const CLIENT_IP_TIMEOUT_SECONDS_MAX = 86_400;
 const KUBELET_PORT = 10_250;
 const sourceRangesAnnotation = wellKnownAnnotations.loadBalancerSourceRanges;
-const protocols = ['SCTP', 'TCP', 'UDP'];
 const serviceTypes = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
 const trafficDistributions = ['PreferClose', 'PreferSameZone', 'PreferSameNode'];
 

@@ -1,4 +1,4 @@
-/** The comparator for ascending order. Keys and values are latin-1 strings, so they compare as their bytes do. */
+/** The comparator for ascending order. Strings compare by code unit, so latin-1 strings compare as their bytes do. */
 export const ascending = <T extends string | bigint>(a: T, b: T): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Binary search: returns the first index in [start, end) that satisfies the predicate, or `end` if none does. */
