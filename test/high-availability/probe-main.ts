@@ -9,7 +9,8 @@ import { text } from 'node:stream/consumers';
 import { loadKubeconfig } from '@naru/client';
 import { nowMs, type Attempt, type Target } from './attempts.ts';
 
-const intervalsMs = { write: 250, secret: 1000, dns: 100, http: 100 } as const;
+/** API requests come well within the second after which a stopping API server closes its idle connections. */
+const intervalsMs = { write: 250, secret: 500, dns: 100, http: 100 } as const;
 const timeoutsMs = { write: 10_000, secret: 30_000, dns: 2000, http: 3000 } as const;
 
 async function bodyOf(sent: ClientRequest, status: number): Promise<string> {

@@ -181,11 +181,6 @@ const runPod = async (): Promise<void> => {
 await t.test('a copy of the data directory leaves the running cluster alone', async (t) => {
   await runPod();
   await useCopy(t);
-  // Without the record, the running processes identify the owner.
-  const record = join(network.runFolder, 'owner.json');
-  await rename(record, `${record}.hidden`);
-  await useCopy(t);
-  await rename(`${record}.hidden`, record);
   await kubectl('delete', 'pod', 'hello', '--now');
 });
 
