@@ -120,6 +120,12 @@ await t.test('with --egress, a node pulls an image and its pod reaches an extern
   t.match(await within('world', 'curl', '-s', '--cacert', pem, '--cert', pem, url), /"kind": ?"Node"/u);
 });
 
+await t.test('with --egress, cluster-dns answers its own host', async (t) => {
+  const query = `dns.setServers(['${network.dnsServiceIp}']);
+    dns.promises.resolve4('kubernetes.default.svc.cluster.local').then(([address]) => console.log(address));`;
+  t.equal((await within('machine', process.execPath, '--eval', query)).trim(), network.kubernetesServiceIp);
+});
+
 const containerd = [`--address=${network.runFolder}/node-1/containerd.sock`, '--namespace=k8s.io'];
 const ctr = async (...args: readonly string[]): Promise<string> => (await run('ctr', [...containerd, ...args])).stdout;
 

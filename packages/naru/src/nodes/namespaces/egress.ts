@@ -17,6 +17,8 @@ export function egressRules({ hostInterface, links, podCidr }: ContainerNetwork)
       `FORWARD -i ${hostInterface} -j ACCEPT`,
       `FORWARD -o ${hostInterface} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT`,
       ...[nodeCidr, ...pods].map((cidr) => `POSTROUTING -t nat -s ${cidr} ${outside} -j MASQUERADE`),
+      // Inserted above those. The host's own connections keep their source address, by which cluster-dns admits them.
+      `POSTROUTING -t nat -s ${nodeCidr} -o lo -j RETURN`,
     ]);
   });
 }
