@@ -95,6 +95,12 @@ export async function openSnapshot(
   throw new RefusedError(['failed to get a snapshot from any store member', ...failures].join('\n'));
 }
 
+/** The last line, which may be an error, can lack its newline. */
+async function* terminated(body: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  yield* body;
+  yield Buffer.from('\n');
+}
+
 /** Decodes the JSON gateway's snapshot stream and verifies its trailing SHA-256 checksum. */
 async function* verified(
   { name }: MemberEndpoint,
@@ -104,7 +110,7 @@ async function* verified(
   const hash = createHash('sha256');
   let tail = Buffer.alloc(0);
   try {
-    for await (const line of splitLines(body, Infinity)) {
+    for await (const line of splitLines(terminated(body), Infinity)) {
       const { result } = JSON.parse(line) as SnapshotMessage;
       if (result === undefined) throw new Error(line);
       const piece = Buffer.from(result.blob ?? '', 'base64');
