@@ -222,7 +222,7 @@ await t.test('an application from loaded images survives a lost node, a restore 
 await t.test('unprivileged nodes work, and changed sources are rebuilt', async (t) => {
   await type('docker compose down');
   await project.override(['docker-compose.processes.yml']);
-  const source = join(dir, 'packages', 'naru', 'src', 'backends', 'compose', 'front-service.ts');
+  const source = join(dir, 'packages', 'naru', 'src', 'places', 'compose', 'front-service.ts');
   await writeFile(source, (await readFile(source, 'utf8')).replace('In another terminal', 'Rebuilt'));
   t.match(
     await failure('docker compose up'),
