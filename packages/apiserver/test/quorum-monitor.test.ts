@@ -13,7 +13,7 @@ const twoDown = { members: 3, down: 2, hasLeader: false };
 
 function monitored(count: MemberCount) {
   const clock = new VirtualClock();
-  const store = { count };
+  const store: { count: MemberCount | Promise<MemberCount> } = { count };
   const monitor = new QuorumMonitor(() => Promise.resolve(store.count), clock);
   const pass = async (seconds: number): Promise<void> => {
     for (let i = 0; i < seconds; i++) {
@@ -59,6 +59,22 @@ await t.test('during an outage new writes are refused unsent, until quorum retur
   await t.rejects(monitor.guard('write', write), { code: 'unavailable' });
   store.count = healthy;
   t.equal(await monitor.guard('write', write), 1);
+});
+
+await t.test('a call is not refused by a probe that began before quorum returned', async (t) => {
+  const { monitor, store, pass } = monitored(twoDown);
+  const first = statusOf(monitor.guard('read', never));
+  await pass(5);
+  t.match(await first, { code: 503 });
+  const slowProbe = Promise.withResolvers<MemberCount>();
+  store.count = slowProbe.promise;
+  const earlier = monitor.guard('read', refused).catch(() => undefined);
+  await nextTurn();
+  store.count = healthy;
+  const later = monitor.guard('write', () => Promise.resolve('written'));
+  slowProbe.resolve(twoDown);
+  t.equal(await later, 'written');
+  await earlier;
 });
 
 await t.test('a slow call outlives elections', async (t) => {

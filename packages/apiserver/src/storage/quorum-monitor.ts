@@ -88,6 +88,8 @@ export class QuorumMonitor implements Disposable {
 
   /** Runs a call that needs quorum. @throws QuorumLostError, or the call's own error if the store has quorum. */
   async guard<T>(effect: PendingCall['effect'], call: () => Promise<T>): Promise<T> {
+    // A probe that began before this call may have missed the return of quorum, which the caller may have seen elsewhere.
+    if (this.#isOutage()) await this.#probing;
     if (this.#isOutage()) {
       const count = await this.#probe();
       if (this.#isOutage()) throw new QuorumLostError(count, { isFateUnknown: false, isOutage: true });
