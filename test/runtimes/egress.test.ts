@@ -123,7 +123,15 @@ await t.test('with --egress, a node pulls an image and its pod reaches an extern
 await t.test('with --egress, cluster-dns answers its own host', async (t) => {
   const query = `dns.setServers(['${network.dnsServiceIp}']);
     dns.promises.resolve4('kubernetes.default.svc.cluster.local').then(([address]) => console.log(address));`;
-  t.equal((await within('machine', process.execPath, '--eval', query)).trim(), network.kubernetesServiceIp);
+  const answer = async (): Promise<string> => (await within('machine', process.execPath, '--eval', query)).trim();
+  t.equal(await answer(), network.kubernetesServiceIp);
+  const rules = async (): Promise<string> => await within('machine', 'iptables', '-t', 'nat', '-S', 'POSTROUTING');
+  const before = await rules();
+  const [rule = ''] = before.split('\n').filter((each) => each.includes(`-s ${network.nodeCidr} ! `));
+  await within('machine', 'iptables', '-t', 'nat', '-D', ...rule.split(' ').slice(1));
+  await naru('status');
+  t.equal(await rules(), before, 'a deleted rule is restored in its place');
+  t.equal(await answer(), network.kubernetesServiceIp);
 });
 
 const containerd = [`--address=${network.runFolder}/node-1/containerd.sock`, '--namespace=k8s.io'];

@@ -35,16 +35,18 @@ async function hasAll(family: IpFamilyName, rules: readonly Rule[], name: string
   return await resolves(runProgram(`${iptablesOf[family]}-restore`, ['-w', '5', '--noflush'], { input }));
 }
 
-/** Inserts each rule at the top of its chain, unless it already exists. @returns whether any was missing */
+/** Inserts the missing rules at the top of their chains, so that each is above those before it. @returns whether any was missing */
 export async function addRules(rules: readonly Rule[], name: string): Promise<boolean> {
-  let hasAdded = false;
+  const changed = new Set<string>();
   for (const [family, own] of Map.groupBy(rules, (each) => each.family))
-    for (const rule of (await hasAll(family, own, name)) ? [] : own)
-      await iptables('-C', rule, name).catch(async () => {
-        await iptables('-I', rule, name);
-        hasAdded = true;
-      });
-  return hasAdded;
+    for (const rule of (await hasAll(family, own, name)) ? [] : own) {
+      const chain = `${family} ${/^\S+(?: -t \w+)?/u.exec(rule.text)?.[0]}`;
+      if (changed.has(chain)) await removeRules([rule], name);
+      else if (await resolves(iptables('-C', rule, name))) continue;
+      await iptables('-I', rule, name);
+      changed.add(chain);
+    }
+  return changed.size > 0;
 }
 
 /** Deletes the rules, ignoring any that do not exist. */
