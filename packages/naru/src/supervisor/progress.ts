@@ -1,4 +1,5 @@
 /** Prints the progress of a start, and the causes if it fails. */
+import { systemClock, type Clock } from '@naru/component';
 import { pause } from '@naru/component/poll';
 import { shortList, withCommands, type CommandContext } from '../base/terminal.ts';
 import { faults, warnings, type Finding } from '../health/finding.ts';
@@ -28,6 +29,9 @@ const PROGRESS_POLL_MS = 100;
 
 /** After this long without output, the processes that are not ready yet are listed. */
 const REPORT_PENDING_AFTER_MS = 5_000;
+
+/** Health checks fail during any start. Unless a process has failed, they are reported only after this long. */
+const REPORT_CHECKS_AFTER_MS = 30_000;
 
 /** A component that has rejected its configuration this often will not start. */
 const REJECTIONS_MAX = 2;
@@ -70,24 +74,25 @@ export async function showProgress<T extends Progress>(
   { status, causes }: ProgressSource<T>,
   { processes, timeoutMs, noQuorumAdvice, keepsWaiting }: Supervised,
   { print, signal }: Pick<CommandContext, 'print' | 'signal'>,
+  clock: Pick<Clock, 'monotonic'> = systemClock,
 ): Promise<(T & { readonly readySeconds: number }) | undefined> {
   let lastCause: string | undefined;
   const isRejected = ({ role, exit, restarts, state }: ClusterStatus['processes'][number]): boolean =>
     role !== 'kv' && state === 'exited' && exit === USAGE_EXIT && restarts >= REJECTIONS_MAX;
-  const started = performance.now();
+  const started = clock.monotonic();
   let elapsed = 0;
   const seconds = (): string => `${elapsed.toFixed(1)} s`;
   const waiting = [...new Set(Object.values(phaseOf))]
     .map((what) => ({ what, all: processes.filter(({ role }) => phaseOf[role] === what) }))
     .filter(({ all }) => all.length > 0);
-  let saidAt = started;
+  let [saidAt, phaseStarted] = [started, started];
   const say = (line: string): void => {
     print(line);
-    saidAt = performance.now();
+    saidAt = clock.monotonic();
   };
-  while (performance.now() - started < (timeoutMs || Infinity) && !signal.aborted) {
+  while (clock.monotonic() - started < (timeoutMs || Infinity) && !signal.aborted) {
     const now = await status();
-    elapsed = (performance.now() - started) / 1000;
+    elapsed = (clock.monotonic() - started) / 1000;
     const running = new Set(now.processes.filter(({ state }) => state === 'running').map(({ name }) => name));
     // The list is empty until a detached supervisor answers.
     const isRemoved = (name: string): boolean =>
@@ -102,11 +107,15 @@ export async function showProgress<T extends Progress>(
       if ((missing.length === 0 || isDegraded) && (!isLast || now.ready)) {
         say(`  ${next.what} ready${missing.length === 0 ? '' : ` without ${shortList(missing)}`} (${seconds()})`);
         waiting.shift();
+        phaseStarted = saidAt;
         continue;
       }
-      if (performance.now() - saidAt > REPORT_PENDING_AFTER_MS) {
+      if (clock.monotonic() - saidAt > REPORT_PENDING_AFTER_MS) {
         say(`  waiting for ${shortList(missing) || 'nodes to be Ready'} (${seconds()})`);
-        const cause = (await causes())[0]?.text;
+        const isAbnormal =
+          clock.monotonic() - phaseStarted > REPORT_CHECKS_AFTER_MS ||
+          now.processes.some(({ state, exit }) => exit !== undefined || state === 'waiting');
+        const cause = (await causes()).find(({ level }) => level === 'fault' || isAbnormal)?.text;
         if (cause !== undefined && cause !== lastCause) say(cause.replaceAll(/^/gmu, '    '));
         lastCause = cause;
       }
@@ -117,7 +126,7 @@ export async function showProgress<T extends Progress>(
     await pause(PROGRESS_POLL_MS, signal);
   }
   if (signal.aborted) return undefined;
-  elapsed = (performance.now() - started) / 1000;
+  elapsed = (clock.monotonic() - started) / 1000;
   const missing = (await status()).processes.filter(({ state }) => state !== 'running');
   print(`not ready after ${seconds()}: ${shortList(missing.map(({ name }) => name)) || 'nodes'}`);
   for (const { text } of await causes()) print(text.replaceAll(/^/gmu, '  '));
