@@ -33,17 +33,11 @@ spec:
     spec:
       containers:
         - name: logbook
-          # The default runtime runs this command on the host. On container nodes, use an image such as busybox.
-          image: host
-          command:
-            - sh
-            - -c
-            # The process runtime mounts volumes under $NARU_ROOT. On container nodes the variable is unset.
-            - |
-              echo "$HOSTNAME was here" >> "$NARU_ROOT/data/log"
-              cat "$NARU_ROOT/data/log"
-              trap exit TERM
-              sleep infinity & wait
+          image: naru.dev/hello:1
+          env:
+            # When it starts, the built-in web server appends its pod's name to this file.
+            - name: LOGBOOK
+              value: /data/log
           volumeMounts:
             - name: data
               mountPath: /data

@@ -60,6 +60,7 @@ const directUsers: Readonly<Record<string, readonly string[]>> = {
     'pod/static-pods.ts',
     'server/system-logs.ts',
   ],
+  "a pod's own files, in the pod's process": ['hello/'],
 };
 const mayAccess = Object.values(directUsers).flat();
 

@@ -4,6 +4,7 @@
  */
 #include <arpa/inet.h>
 #include <asm/unistd.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -91,6 +92,8 @@ static const char *variable(const char *name, const char *otherwise) {
   return otherwise;
 }
 
+static const char *podName(void) { return variable("POD_NAME", variable("HOSTNAME", "unknown")); }
+
 static long numberOf(const char *text) {
   long value = 0;
   for (; *text >= '0' && *text <= '9'; text++) value = 10 * value + (*text - '0');
@@ -138,7 +141,7 @@ static int answer(int fd, char *head) {
   if (contains(line, " /healthz "))
     add(body, "ok\n");
   else {
-    to = add(add(add(to, "hello from "), variable("POD_NAME", variable("HOSTNAME", "unknown"))), "\nnode: ");
+    to = add(add(add(to, "hello from "), podName()), "\nnode: ");
     to = add(add(add(to, variable("NODE_NAME", "unknown")), "\nversion: "), variable("VERSION", "unknown"));
     add(add(add(to, "\nrequest: "), line), "\n");
     add(end, "\n");
@@ -174,8 +177,24 @@ __attribute__((noreturn)) static void leave(int status) {
   for (;;) call(__NR_exit_group, status, 0, 0, 0, 0);
 }
 
+/* Appends a line to the file, and prints the file. */
+static void signLogbook(const char *path) {
+  static char text[TEXT_MAX];
+  const char *pod = podName();
+  long fd = call(__NR_openat, AT_FDCWD, (long)path, O_RDWR | O_CREAT | O_APPEND, 0644, 0);
+  if (call(__NR_write, fd, (long)pod, lengthOf(pod), 0, 0) < 0 || call(__NR_write, fd, (long)" was here\n", 10, 0, 0) < 0) {
+    say("failed to write to $LOGBOOK\n");
+    leave(1);
+  }
+  for (long at = 0, got; (got = call(__NR_pread64, fd, (long)text, TEXT_MAX, at, 0)) > 0; at += got)
+    call(__NR_write, 1, (long)text, got, 0, 0);
+  call(__NR_close, fd, 0, 0, 0, 0);
+}
+
 __attribute__((noreturn, used)) void run(long *stack) {
   environment = (char **)(stack + 1 + stack[0] + 1);
+  const char *logbook = variable("LOGBOOK", "");
+  if (*logbook != 0) signLogbook(logbook);
   unsigned long stops = SIGTERM_BIT;
   call(__NR_rt_sigprocmask, 0, (long)&stops, 0, sizeof stops, 0);
   polled[0].fd = (int)call(__NR_signalfd4, -1, (long)&stops, sizeof stops, 0, 0);

@@ -6,8 +6,8 @@ import { builtInImages, imageArchitecture } from '../src/host/images/built-in-im
 
 /** The short IDs. With new ones, every node keeps the old images as untagged ones, and digests in manifests stop working. */
 const ids: Readonly<Record<string, readonly string[]>> = {
-  amd64: ['pause:1 98de7440458d', 'hello:1 57efb5727111', 'hello:2 b61828b6b948', 'hello:3 4a19228a31ba'],
-  arm64: ['pause:1 7c2b5547192c', 'hello:1 4a927bfb2a5f', 'hello:2 7340dae7a00a', 'hello:3 4a8c07d2f858'],
+  amd64: ['pause:1 98de7440458d', 'hello:1 3f5f869915e6', 'hello:2 ce2b17406c9c', 'hello:3 88781fc28f85'],
+  arm64: ['pause:1 7c2b5547192c', 'hello:1 385b043fe6be', 'hello:2 aa9da1902a50', 'hello:3 919a6f05a523'],
 };
 
 await t.test('the built-in images keep their IDs', async (t) => {

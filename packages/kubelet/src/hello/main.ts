@@ -1,11 +1,20 @@
 // The program of the naru.dev/hello image: responds with its pod name, node name and version, and drains on SIGTERM.
+import { appendFileSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { join } from 'node:path';
 
 const host = process.env['POD_IP'] ?? '127.0.0.1';
 const port = Number(process.env['PORT'] ?? 8080);
 const pod = process.env['POD_NAME'] ?? process.env['HOSTNAME'] ?? 'unknown';
 const node = process.env['NODE_NAME'] ?? 'unknown';
 const version = process.env['VERSION'] ?? 'unknown';
+
+const logbook = process.env['LOGBOOK'];
+if (logbook) {
+  const file = join(process.env['NARU_ROOT'] ?? '/', logbook);
+  appendFileSync(file, `${pod} was here\n`);
+  process.stdout.write(readFileSync(file));
+}
 
 let stopping = false;
 const server = createServer((request, response) => {
