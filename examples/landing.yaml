@@ -4,7 +4,7 @@
 #   kubectl apply -f examples/landing.yaml
 #   kubectl rollout status deployment/web
 #   curl -H 'host: landing.example' http://127.0.0.1:6448/
-#   curl "http://$(kubectl get service web -o 'jsonpath={.status.loadBalancer.ingress[0].ip}'):8080/"
+#   kubectl get service web    # shows its external address
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -33,6 +33,14 @@ export function registryServices(dir: string): Readonly<Record<string, object>> 
   };
 }
 
+/** Writes a certificate for Docker Hub's name to `tls.crt` and `tls.key`, and its CA to `ca.crt`. */
+export async function writeHubCertificate(dir: string): Promise<void> {
+  const ca = await CertificateAuthority.create('test-registry-ca', Date.now());
+  const { cert, key } = await ca.issue({ commonName: HOST, hosts: [HOST], usages: ['server'] }, Date.now());
+  for (const [name, text] of Object.entries({ 'ca.crt': ca.pem.cert, 'tls.crt': cert, 'tls.key': key }))
+    await writeFile(join(dir, name), text);
+}
+
 /** Fills `dir` with the certificates and the image. `type` runs a shell command; `flags` are for `docker run`. */
 export async function prepareRegistry(
   type: (command: string) => Promise<unknown>,
@@ -40,10 +48,7 @@ export async function prepareRegistry(
 ): Promise<void> {
   const [tree, layout] = [join(dir, 'tree'), join(dir, 'layout')];
   for (const each of [tree, layout]) await mkdir(each, { recursive: true });
-  const ca = await CertificateAuthority.create('test-registry-ca', Date.now());
-  const { cert, key } = await ca.issue({ commonName: HOST, hosts: [HOST], usages: ['server'] }, Date.now());
-  for (const [name, text] of Object.entries({ 'ca.crt': ca.pem.cert, 'tls.crt': cert, 'tls.key': key }))
-    await writeFile(join(dir, name), text);
+  await writeHubCertificate(dir);
   await type(`docker run --rm ${flags} node:24-trixie-slim sh -c '${INSTALL}' | tar -x -C ${tree}`);
   const entries = await readdir(tree, { recursive: true, withFileTypes: true });
   const paths = entries.filter((each) => each.isFile()).map(({ parentPath, name }) => join(parentPath, name));

@@ -1,4 +1,4 @@
-// The README's tour without containers. This is the default suite's only cluster of real processes. To save time, it has one API
+// The README's tour without Docker, on process pods. This is the default suite's only cluster of real processes. To save time, it has one API
 // server and one node; test/e2e/long/tour.test.ts starts the same command with two of each.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { failOver } from '../e2e/failover.ts';
 import { codeOf, commandsOf } from '../e2e/manual.ts';
 import { quote, ShellSession } from '../e2e/shell-session.ts';
 
-const [start = '', ...queries] = await commandsOf('README.md', 'Run it without containers');
+const [start = '', useKubeconfig = '', ...queries] = await commandsOf('README.md', 'Run it without Docker');
 const shell = new ShellSession({
   cwd: join(import.meta.dirname, '..', '..'),
   env: { ...process.env, npm_config_update_notifier: 'false', NO_PROXY: '127.0.0.1', no_proxy: '127.0.0.1' },
@@ -23,7 +23,7 @@ await t.test('naru status exits with status 1 if no cluster is running', slow, a
   t.match(await cluster.naruResult('status'), { code: 1, stderr: /^naru: no cluster is running in /u });
 });
 
-const flags = `--apiservers 1 --nodes 1 --port-base ${cluster.portBase} --data-dir ${quote(cluster.dataDir)}`;
+const flags = `--runtime process --apiservers 1 --nodes 1 --port-base ${cluster.portBase} --data-dir ${quote(cluster.dataDir)}`;
 const terminal = shell.open(`${start} -- ${flags}`);
 await using _ = { [Symbol.asyncDispose]: async () => await terminal.interrupt() };
 
@@ -45,6 +45,7 @@ await t.test('npm start reports each phase until the cluster is ready', async (t
 
 await t.test('kubectl and curl list the nodes', async (t) => {
   t.match(queries, [/^kubectl /u, /^curl /u]);
+  await shell.type(useKubeconfig.replace('$PWD/.naru', quote(cluster.dataDir)));
   const hasCurl = (await onPath('curl')) !== undefined;
   for (const query of queries) {
     const command = query.replace('https://127.0.0.1:6443', cluster.server).replaceAll('.naru', quote(cluster.dataDir));

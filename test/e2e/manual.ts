@@ -57,11 +57,12 @@ export async function codeOf(page: string, language: string, index = 0): Promise
   return code;
 }
 
-/** Replaces the parts of an output that differ between runs: generated names, the choice of node or member, terms and times. */
+/** Replaces the parts of an output that differ between runs: generated names and addresses, the choice of node or member, terms and times. */
 export function normalizeOutput(output: string): string {
   return output
     .replaceAll(/(?<=\b(?:fleet|web))(?:-[a-z\d]{5,10})+\b/gu, '-SUFFIX')
     .replaceAll(/(?<=Running node-|\bkv-|\bterm )\d+/gu, 'N')
+    .replaceAll(/(?<=external address: )[\d.]+/gu, 'ADDRESS')
     .replaceAll(/\d\d:\d\d:\d\d/gu, 'TIME')
     .replaceAll(/, longest gap [\d.]+ s/gu, '')
     .trim();

@@ -84,7 +84,7 @@ async function testFeatures(t: Test, version: string, nodeBin: string): Promise<
   t.equal(await installation.sh('node --version'), `v${version}\n`);
   const { files, flag } = configurationOf(services, installation.portBase);
   await installation.write(files);
-  const banner = await installation.up(['--kv=1', '--apiservers=1', '--nodes=1', flag]);
+  const banner = await installation.up(['--runtime=process', '--kv=1', '--apiservers=1', '--nodes=1', flag]);
   await t.test('first steps', async (t) => await testFirstSteps(t, installation, banner));
   await t.test('security', async (t) => await testSecurity(t, installation, services));
   await t.test('API', async (t) => await testApi(t, installation, services));

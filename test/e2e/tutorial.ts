@@ -1,12 +1,11 @@
-/** Runs the curl part of docs/tutorial.md block by block, and compares each block's output with the page. */
+/** Follows docs/tutorial.md on a cluster of any runtime. */
 import { eventually } from '@naru/testkit';
 import type { Test } from '@naru/testkit/tap';
-import { normalizeOutput, stepsOf, type Step } from './manual.ts';
+import { linesOf, normalizeOutput, stepsOf, type Step } from './manual.ts';
 import { quote } from './shell-session.ts';
 
-export const TUTORIAL = 'docs/tutorial.md';
-/** The heading of the last section with commands. Its output is abridged, so long/tour.test.ts runs it with checks of its own. */
-export const KUBECTL_TOUR = 'A tour with kubectl';
+const TUTORIAL = 'docs/tutorial.md';
+const KUBECTL_TOUR = 'A tour with kubectl';
 
 /** Separates a block's output from the shell state that the next block inherits. */
 const STATE_MARKER = '--- shell state ---';
@@ -17,17 +16,18 @@ const patiently = { deadlineMs: 120_000 };
 export interface TutorialOptions {
   /** Runs a shell command in the checkout. @returns its output @throws Error if it fails */
   readonly run: (command: string) => Promise<string>;
-  /** Adapts a block to the cluster under test. @returns undefined for a block that does not apply to it */
-  readonly adapt?: (step: Step) => Step | undefined;
+  /** Adapts a block to the cluster under test. */
+  readonly adapt?: (step: Step) => Step;
 }
 
+/** Runs the curl part block by block, and compares each block's output with the page. */
 export async function followTutorial(t: Test, { run, adapt = (step) => step }: TutorialOptions): Promise<void> {
   const variables = new Set<string>();
   let state = '';
-  const tour = await stepsOf(TUTORIAL, KUBECTL_TOUR);
-  for (const original of (await stepsOf(TUTORIAL)).slice(0, -tour.length)) {
+  const [tour] = await stepsOf(TUTORIAL, KUBECTL_TOUR);
+  for (const original of await stepsOf(TUTORIAL)) {
+    if (original.script === tour.script) break;
     const step = adapt(original);
-    if (step === undefined) continue;
     const { script } = step;
     for (const name of script.match(/\b[A-Z]+(?==)/gu) ?? []) variables.add(name);
     const program = [state, script, `echo '${STATE_MARKER}'`, 'declare -f', `declare -p ${[...variables].join(' ')}`];
@@ -44,5 +44,43 @@ export async function followTutorial(t: Test, { run, adapt = (step) => step }: T
     };
     const output = await (WRITE.test(original.script) ? attempt() : eventually(untilExpected, patiently));
     t.equal(output, expected, script.split('\n', 1).join());
+  }
+}
+
+/** Repeats a command that depends on something a controller does a moment later. */
+export async function untilShown(run: TutorialOptions['run'], command: string, expected: RegExp): Promise<string> {
+  return await eventually(async () => {
+    const output = await run(command);
+    if (!expected.test(output)) throw new Error(`${command}: ${String(expected)} is not in:\n${output}`);
+    return output;
+  }, patiently);
+}
+
+/** What the tour's read-only commands print. The page abridges it. */
+const outputs: readonly (readonly [command: RegExp, output: RegExp])[] = [
+  [/^curl | wget /u, /^hello from /u],
+  [/^kubectl get pods/u, /hello-\S+ +1\/1 +Running/u],
+  [/^kubectl get service/u, /LoadBalancer +[\d.]+ +[\d.]+ /u],
+  [/^kubectl logs .*hello/u, /\S/u],
+  [/^kubectl logs .*logbook/u, /^logbook-\S+ was here$/mu],
+  [/^kubectl top/u, /node-1 +\d+m +\d+% +\d+Mi/u],
+  [/^kubectl explain/u, /seats/u],
+  [/KUBERNETES_SERVICE_HOST/u, /"APIVersions"/u],
+];
+
+/** Runs the kubectl tour, and opens the shell that the page has for such pods. `run` must keep exported variables, and return stderr too. */
+export async function followTour(
+  t: Test,
+  run: TutorialOptions['run'],
+  pods: 'containers' | 'processes',
+): Promise<void> {
+  const [inContainer, ...inProcess] = await stepsOf(TUTORIAL, 'A shell in a pod');
+  const steps = [...(await stepsOf(TUTORIAL, KUBECTL_TOUR)), ...(pods === 'containers' ? [inContainer] : inProcess)];
+  for (const command of steps.flatMap(linesOf)) {
+    const [, expected] = outputs.find(([each]) => each.test(command)) ?? [];
+    if (expected !== undefined) t.match(await untilShown(run, command, expected), expected, command);
+    else if (command.includes(' exec -it '))
+      t.match(await run(`echo 'echo $((6 * 7))' | ${command}`), /^42$/mu, command);
+    else t.notMatch(await run(command), /^Warning: .*(?:runtime|image)/mu, command);
   }
 }

@@ -30,7 +30,7 @@ await t.test('the git URL, installed into a project, runs a cluster and has type
   await user.run(['sh', '-c', `echo '{ "type": "module" }' > package.json`]);
   await user.npmInstall([`git+file://${user.path('naru.git')}`]);
   await using installation = await Installation.open(user, { dir: project, packageDir, naru: 'npx --offline naru' });
-  await testFirstSteps(t, installation, await installation.up(['--compact', '--nodes=1']));
+  await testFirstSteps(t, installation, await installation.up(['--runtime=process', '--compact', '--nodes=1']));
 
   await installation.write({
     'port.ts': `import { startCluster, type Cluster } from 'naru';

@@ -95,7 +95,7 @@ await t.test("under Plug'n'Play, child processes run with and without Yarn's loa
   t.match(await offline(project, put), /"revision":"2"/u, 'naru envtest');
   t.match(await offline(project, `yarn exec env ${put}`), /"revision":"3"/u, 'naru envtest in a script of Yarn');
   t.equal(await offline(project, 'yarn node processes.mjs'), '1\n', 'processes: true');
-  const pod = `yarn naru up --detach --compact --nodes=1
+  const pod = `yarn naru up --detach --runtime=process --compact --nodes=1
     export KUBECONFIG=.naru/admin.kubeconfig KUBECACHEDIR=kubectl
     kubectl create deployment hello --image=naru.dev/hello
     kubectl rollout status deployment/hello --timeout=120s

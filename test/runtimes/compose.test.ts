@@ -147,7 +147,6 @@ await t.test('the tutorial works with the changes that it lists for Compose', as
   await followTutorial(t, {
     run: type,
     adapt: ({ script, output }) => {
-      if (script.includes('$IP')) return undefined;
       const adapted = withOwnPorts(script)
         .replace('PEM=.naru/admin.pem', 'docker compose cp naru:/naru/admin.pem . 2>/dev/null && PEM=admin.pem')
         .replace('http://127.0.0.1:30080/', published(30_080))

@@ -12,6 +12,7 @@ import { eventually } from '@naru/testkit';
 import { makeBundles } from '@naru/bundler';
 import { ensureKubectl } from '../../scripts/programs.ts';
 import { copyNode } from '../e2e/node-copy.ts';
+import { quote } from '../e2e/shell-session.ts';
 
 const run = promisify(execFile);
 const root = join(import.meta.dirname, '..', '..');
@@ -106,6 +107,15 @@ export class RootlessHost implements AsyncDisposable {
 
   spawn(...command: readonly string[]) {
     return spawn('nsenter', this.#asUser(command), { stdio: ['ignore', 'pipe', 'inherit'], detached: true });
+  }
+
+  spawnAsRoot(...command: readonly string[]) {
+    return spawn('nsenter', [...this.#enter(), ...command], { stdio: ['ignore', 'pipe', 'inherit'] });
+  }
+
+  /** The shell command that runs a script as the user. */
+  shellCommand(script: string): string {
+    return ['exec nsenter', ...this.#asUser(['sh', '-ec', script]).map(quote)].join(' ');
   }
 
   readonly run = async (...command: readonly string[]): Promise<string> =>

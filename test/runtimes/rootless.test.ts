@@ -1,7 +1,7 @@
 // `naru up --runtime containerd` and the other commands, as a user without root or cgroups.
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { eventually, reservePortBase } from '@naru/testkit';
@@ -94,6 +94,17 @@ await t.test('unsupported options and missing requirements are reported before a
     code: 1,
     stdout: new RegExp(`127\\.0\\.0\\.1:${ingressPort} is already in use; .* --port-base`, 'u'),
   });
+  t.notOk(existsSync(dataDir));
+});
+
+await t.test('containerd 2 is refused without a cgroup, because it would start no pod', async (t) => {
+  await mkdir(join(home, 'v2'));
+  await writeFile(join(home, 'v2', 'containerd'), '#!/bin/sh\necho containerd v2.1.4\n', { mode: 0o755 });
+  const withVersion2 = async (...args: readonly string[]): Promise<string> =>
+    await host.run('sh', '-c', 'PATH=$HOME/v2:$PATH exec "$@"', 'sh', ...host.naruCommand, ...args);
+  const reason = /containerd 2\.1\.4 starts no pod unless it has .*cgroup/u;
+  await t.rejects(withVersion2('up', ...flags), { code: 2, stderr: reason });
+  await t.rejects(withVersion2('doctor', '--runtime=containerd'), { code: 1, stdout: reason });
   t.notOk(existsSync(dataDir));
 });
 

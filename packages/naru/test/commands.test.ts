@@ -37,7 +37,7 @@ await t.test('up refuses invalid flags and unmet requirements before it creates 
     '--runtime=containerd --nodes=251',
     /^--nodes 251: --runtime containerd supports at most 250 nodes$/u,
   );
-  await refused('up', '--egress', /^--egress requires --runtime containerd/u);
+  await refused('up', '--runtime=process --egress', /^--egress requires --runtime containerd/u);
   await refused('up', '--runtime=containerd', /^this host does not meet the requirements of --runtime containerd:/u);
   await refused('up', '--listen=example.org', /must be an IPv4 address/u);
   await refused('up', '--tls-san=*.a.example,::1,https://b.example', /"https:\/\/b\.example" for "--tls-san"/u);

@@ -8,7 +8,7 @@ import { runProgram } from '@naru/testkit';
 import { readRecord, saveRecord } from '../src/places/docker/cluster-record.ts';
 import { capabilities, defaultNodePorts, publishFlags } from '../src/places/docker/container-spec.ts';
 import { collectHostFiles } from '../src/places/docker/host-files.ts';
-import { missingForDocker } from '../src/places/docker/requirements.ts';
+import { missingForDocker } from '../src/host/docker-requirements.ts';
 import { root } from '../src/base/installation.ts';
 import { imageArchitecture } from '../src/host/images/built-in-images.ts';
 import { imageArchive } from '../src/host/images/oci-archive.ts';
@@ -40,8 +40,29 @@ await t.test('each missing requirement has its remedy', async (t) => {
   t.match(await missing('echo "dial unix: permission denied" >&2; exit 1'), /usermod -aG docker/u);
   t.match(await missing(`echo '{"ServerErrors":["Cannot connect"]}'`), /does not answer: .*start.*Cannot connect/u);
   t.match(await missing(`echo '{"OSType":"windows"}'`), /Linux containers/u);
-  t.match(await missing(`echo '{"SecurityOptions":["name=rootless"]}'`), /--runtime containerd/u);
+  t.match(await missing(`echo '{"OSType":"linux","SecurityOptions":["name=rootless"]}'`), /--runtime containerd/u);
   t.equal(await missing(`echo '{"OSType":"linux","SecurityOptions":null}'`), '');
+});
+
+await t.test('Podman and remote engines are refused', async (t) => {
+  const engine = async (answers: Readonly<Record<string, string>>) => {
+    const cases = Object.entries({ info: '{"OSType":"linux"}', ...answers }).map(
+      ([name, text]) => `${name}) echo '${text}';;`,
+    );
+    return await host(t, `case $1 in ${cases.join(' ')} *) exit 125;; esac`);
+  };
+  for (const [answers, message] of [
+    [{ info: '{"host":{"os":"linux"},"version":{"Version":"4.3.1"}}' }, /docker is Podman/u],
+    [{ version: '[{Podman Engine 4.3.1 map[]}]' }, /docker is Podman/u],
+    [{ context: 'ssh://ada@builder.example' }, /ssh:\/\/ada@builder\.example is on another machine/u],
+    [{ context: 'tcp://127.0.0.1.example:2376' }, /is on another machine/u],
+  ] as const) {
+    const { naru } = await engine(answers);
+    await t.rejects(naru('doctor --runtime docker'), /docker: not available/u);
+    await t.rejects(naru('up --runtime docker'), message);
+  }
+  for (const context of ['unix:///run/docker.sock', 'npipe:////./pipe/docker_engine', 'tcp://localhost:2375'])
+    t.strictSame(await missingForDocker((await engine({ context })).env), [], context);
 });
 
 await t.test('bad flags are refused before anything is created', async (t) => {
@@ -102,7 +123,10 @@ await t.test('an engine that is down, or lacks the volume, changes nothing', asy
   await down.create();
   for (const command of ['status', 'reset']) await t.rejects(down.naru(command), /Cannot connect/u);
   t.strictSame(await readdir(down.dataDir), ['docker.json']);
-  const other = await host(t, `[ $1 = info ] && echo {} && exit; echo "Error: No such $1: $3" >&2; exit 1`);
+  const other = await host(
+    t,
+    `[ $1 = info ] && echo '{"OSType":"linux"}' && exit; echo "Error: No such $1: $3" >&2; exit 1`,
+  );
   await other.create();
   await t.rejects(other.naru('up'), /has no volume naru-0123abcd.*docker context use/u);
 });

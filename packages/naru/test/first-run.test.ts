@@ -58,9 +58,9 @@ await t.test('the banner names the runtime, and low ports only where they cannot
     describeCluster({ ...defaultOptions, dataDir: dir, runtime, imageAdvice: 'run: COMMAND' })
       .nodes.notice(lowestPort)
       .join('\n');
-  t.match(notice('process', 1024), /^Runtime: process\..*run: COMMAND\n.*below 1024 .*port_start=53$/su);
-  t.match(notice('process', 53), /run: COMMAND$/u);
-  t.match(notice('hollow', 1024), /^Runtime: hollow\..*run: COMMAND$/su);
+  t.match(notice('process', 1024), /^Runtime: process\..*below 1024 .*port_start=53\n\nrun:\n {2}COMMAND$/su);
+  t.match(notice('process', 53), /^[^\n]*\n\nrun:\n {2}COMMAND$/u);
+  t.match(notice('hollow', 1024), /^Runtime: hollow\..*run:\n {2}COMMAND$/su);
   t.match(notice('containerd', 0), /^Runtime: containerd\..*naru load/u);
   t.end();
 });

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { root } from '../src/base/installation.ts';
-import { adviseOtherRuntime, findImageRuntime } from '../src/nodes/image-advice.ts';
+import { adviseOtherRuntime, findImageRuntime, type ImageRuntime } from '../src/nodes/image-advice.ts';
 import { describeCluster } from '../src/machine/describe-machine.ts';
 import type { SavedOptions } from '../src/machine/saved-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
@@ -11,32 +11,45 @@ import { flagValue } from '../src/spec/process-spec.ts';
 const naru = join(root, 'bin', 'naru.mjs');
 const context = { cwd: root, dataDir: join(root, '.naru'), env: {} };
 
-await t.test('a cluster without images is given a complete command for a runtime of this host', async (t) => {
-  t.equal(
-    adviseOtherRuntime(defaultOptions.portBase, context, () => ({ name: 'containerd', isInstalled: true })),
-    `To run images, stop this cluster and run: ${naru} up --runtime containerd --egress --data-dir .naru-images`,
-  );
-  t.equal(
-    adviseOtherRuntime(7000, { ...context, dataDir: '/my data/a' }, () => ({
-      name: 'docker',
-      isInstalled: false,
-    })),
-    `To run images, set up what \`${naru} doctor --runtime docker\` lists, then stop this cluster and run: ` +
-      `${naru} up --runtime docker --port-base 7000 --data-dir '/my data/a-images'`,
-  );
-});
+await t.test(
+  'a cluster without images is given one command that sets up the host and replaces the cluster',
+  async (t) => {
+    const advice = async (
+      found: ImageRuntime | undefined,
+      dataDir = context.dataDir,
+      portBase = 6440,
+    ): Promise<string> =>
+      (await adviseOtherRuntime(portBase, { ...context, dataDir }, async () => found)).replace(
+        /^To run images, .*?: /u,
+        '',
+      );
+    t.equal(
+      await advice({ flags: '--runtime containerd --egress', setup: ['a', 'b'], dataDir: join(root, '.naru-images') }),
+      `a && b && ${naru} down; ${naru} up --runtime containerd --egress --data-dir .naru-images`,
+    );
+    t.equal(
+      await advice({ flags: '--runtime docker', setup: [], dataDir: '/my data/a-images' }, '/my data/a', 7000),
+      `${naru} down --data-dir '/my data/a'; ${naru} up --runtime docker --port-base 7000 --data-dir '/my data/a-images'`,
+    );
+    t.equal(await advice(undefined), `${naru} doctor`);
+  },
+);
 
-await t.test('without the programs of container nodes, Docker is chosen if it is installed', async (t) => {
+await t.test('where no command sets up containerd, Docker is named only if a local engine answers', async (t) => {
   const env = { PATH: t.testdir() };
+  const withDocker = async (script: string): Promise<string | undefined> => {
+    await writeFile(join(env.PATH, 'docker'), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+    return (await findImageRuntime({ ...context, env }))?.flags;
+  };
   // An old containerd also hides one in the system's directories.
   await writeFile(join(env.PATH, 'containerd'), '#!/bin/sh\necho containerd v1.4.0\n', { mode: 0o755 });
-  t.same(findImageRuntime(env), { name: 'containerd', isInstalled: false });
-  await writeFile(join(env.PATH, 'docker'), '', { mode: 0o755 });
-  t.same(findImageRuntime(env), { name: 'docker', isInstalled: true });
+  t.equal(await withDocker('echo Cannot connect to the Docker daemon >&2; exit 1'), undefined);
+  t.equal(await withDocker(`[ $1 = context ] && echo ssh://builder.example || echo '{"OSType":"linux"}'`), undefined);
+  t.equal(await withDocker(`echo '{"OSType":"linux"}'`), '--runtime docker');
 });
 
 await t.test('container nodes get advice only without egress', async (t) => {
-  const adviceFor = (more: Partial<SavedOptions>): string | undefined =>
+  const adviceFor = (more: Partial<SavedOptions>): unknown =>
     describeCluster({ ...defaultOptions, dataDir: '/a', runtime: 'containerd', ...more }).nodes.adviseOnImages?.({
       ...context,
       dataDir: '/a',

@@ -1,8 +1,10 @@
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
+import { uninstalled } from '../src/host/packages.ts';
 import { missingAsRoot } from '../src/host/requirements.ts';
-import { missingForUser } from '../src/host/user-requirements.ts';
+import { describeUnmet } from '../src/host/unmet.ts';
+import { unmetForUser } from '../src/host/user-requirements.ts';
 
 const user = { uid: 1000, username: 'ada' };
 const ids = 'ada:100000:65536\n';
@@ -24,7 +26,7 @@ function missingOn(t: Test, files: (rootlessKit: string) => HostFiles): readonly
     dev: { net: { tun: '' }, ...dev },
     proc: { sys: { kernel: { osrelease: '5.15.0-91-generic\n', ...kernel }, net: { bridge: {} }, ...sys } },
   });
-  return missingForUser({ root, user, rootlessKit });
+  return unmetForUser({ root, user, rootlessKit }).map(describeUnmet);
 }
 
 const restricted = { apparmor_restrict_unprivileged_userns: '1\n' };
@@ -81,3 +83,15 @@ for (const [output, expected] of [
 await t.test('container nodes need nft, which enforces NetworkPolicies', async (t) => {
   t.match(missingAsRoot({ PATH: t.testdir() }).join('\n'), /missing .*\bnft\b.* nftables\b/u);
 });
+
+for (const [manager, command] of Object.entries({
+  'apt-get': 'sudo apt-get update && sudo apt-get install conntrack uidmap containernetworking-plugins',
+  dnf: 'sudo dnf install conntrack-tools shadow-utils containernetworking-plugins',
+  pacman: 'sudo pacman -S --needed conntrack-tools shadow cni-plugins',
+}))
+  await t.test(`one command of ${manager} installs the missing programs`, async (t) => {
+    const path = t.testdir({ [manager]: '' });
+    chmodSync(join(path, manager), 0o755);
+    const programs = ['conntrack', 'newuidmap', 'newgidmap', 'CNI plugins'] as const;
+    t.equal(uninstalled(programs, { PATH: path, SUDO_USER: 'ada' }).command, command);
+  });

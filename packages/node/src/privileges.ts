@@ -1,7 +1,7 @@
 import { readOrEmpty } from './read-or-empty.ts';
 
 /** Bit numbers from capabilities(7). */
-const capabilityBits = { NET_BIND_SERVICE: 10n, SYS_RESOURCE: 24n } as const;
+const capabilityBits = { NET_BIND_SERVICE: 10n, NET_ADMIN: 12n, SYS_ADMIN: 21n, SYS_RESOURCE: 24n } as const;
 const PORT_START_SYSCTL = 'net.ipv4.ip_unprivileged_port_start';
 /** The fixed value of kernels that lack the sysctl. */
 const DEFAULT_PORT_START = 1024;

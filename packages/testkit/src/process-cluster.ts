@@ -1,4 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -48,6 +49,8 @@ export async function runProgram(
 }
 
 type Ports = Partial<Disposable> & { readonly portBase: number };
+
+const RUNTIME_FLAG = /^--(?:runtime|host-node|container-runtime-endpoint)\b/u;
 
 interface ClusterStart {
   /** The checkout whose `naru` runs the cluster; default: this one. */
@@ -127,10 +130,15 @@ export class ProcessCluster implements AsyncDisposable {
     return await this.naru('up', '--detach', `--port-base=${this.portBase}`, ...flags);
   }
 
-  /** The command line of `naru COMMAND …` for this cluster. Its last argument is the data directory. */
+  /**
+   * The command line of `naru COMMAND …` for this cluster. Its last argument is the data directory.
+   * A new cluster has process nodes unless the flags select others, so that a test does not change with the machine.
+   */
   command(name: string, ...args: readonly string[]): readonly [string, ...string[]] {
     const bin = join(this.#root, 'packages', 'naru', 'src', 'main.ts');
-    return [process.execPath, bin, name, ...args, `--data-dir=${this.dataDir}`];
+    const isDecided = args.some((each) => RUNTIME_FLAG.test(each)) || existsSync(join(this.dataDir, 'cluster.json'));
+    const runtime = name === 'up' && !isDecided ? ['--runtime=process'] : [];
+    return [process.execPath, bin, name, ...runtime, ...args, `--data-dir=${this.dataDir}`];
   }
 
   /** Runs `naru COMMAND …` on this cluster; resolves with its output. */

@@ -1,18 +1,17 @@
-// The manual's commands on the cluster of `npm start`, as a user without root: the tutorial, the kubectl tour and fault injection.
-import { existsSync } from 'node:fs';
-import { cp, lchown, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+// The manual's commands on process pods, as a user without root: the tutorial, the kubectl tour and fault injection.
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { eventually, reservePortBase, runProgram } from '@naru/testkit';
-import t, { containing } from '@naru/testkit/tap';
+import { reservePortBase } from '@naru/testkit';
+import t from '@naru/testkit/tap';
 import { ensureJq, ensureKubectl, onPath } from '../../../scripts/programs.ts';
-import { commandsOf, linesOf, stepsOf } from '../manual.ts';
+import { cloneInto } from '../clone.ts';
+import { commandsOf } from '../manual.ts';
 import { copyNode } from '../node-copy.ts';
 import { nodePortOf } from '../node-port.ts';
 import { quote, ShellSession } from '../shell-session.ts';
-import { followTutorial, KUBECTL_TOUR, TUTORIAL } from '../tutorial.ts';
+import { followTour, followTutorial, untilShown } from '../tutorial.ts';
 
-const root = join(import.meta.dirname, '..', '..', '..');
 const NOBODY = 65_534;
 const isRoot = process.getuid?.() === 0;
 const { portBase } = await reservePortBase();
@@ -24,31 +23,18 @@ const ports: Readonly<Record<string, number>> = {
   6540: (await reservePortBase()).portBase,
   30_080: nodePortOf(portBase),
 };
-const patiently = { deadlineMs: 120_000 };
 
 const withOwnPorts = (text: string): string => text.replaceAll(/\b\d{4,5}\b/gu, (each) => String(ports[each] ?? each));
 
 /** A home directory with a fresh checkout, Node, kubectl, jq and etcdctl: the user may be unable to read this checkout. */
 async function makeHome(home: string, etcdctl: string): Promise<void> {
-  const checkout = join(home, 'naru');
-  const { stdout } = await runProgram('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
-    cwd: root,
-  });
-  const files = stdout.split('\0').filter((file) => file !== '' && existsSync(join(root, file)));
-  for (const file of files) await cp(join(root, file), join(checkout, file));
-  const hello = join(checkout, 'examples', 'hello.yaml');
-  await writeFile(hello, withOwnPorts(await readFile(hello, 'utf8')));
   await copyNode(home);
   await cp(await ensureKubectl(), join(home, 'bin', 'kubectl'), { dereference: true });
   await cp(await ensureJq(), join(home, 'bin', 'jq'), { dereference: true });
   await cp(etcdctl, join(home, 'bin', 'etcdctl'), { dereference: true });
-  if (isRoot)
-    for (const file of ['', ...(await readdir(home, { recursive: true }))])
-      await lchown(join(home, file), NOBODY, NOBODY);
-  // After the chown, which would change the owner of the originals through hard links.
-  const copy = async (flags: string): Promise<unknown> =>
-    await runProgram('cp', [flags, join(root, 'node_modules'), join(checkout, 'node_modules')], { timeoutMs: 300_000 });
-  await copy('-alT').catch(async () => await copy('-aT'));
+  const checkout = await cloneInto(home, isRoot ? NOBODY : undefined);
+  const hello = join(checkout, 'examples', 'hello.yaml');
+  await writeFile(hello, withOwnPorts(await readFile(hello, 'utf8')));
 }
 
 const etcdctl = await onPath('etcdctl');
@@ -72,14 +58,7 @@ function asUser(command: string): string {
 const type = async (command: string): Promise<string> =>
   await shell.type(asUser(command.startsWith('export ') ? command : `exec 2>&1; ${command}`));
 
-/** Repeats a command that depends on something a controller does a moment later. */
-async function shows(command: string, expected: RegExp): Promise<string> {
-  return await eventually(async () => {
-    const output = await type(command);
-    if (!expected.test(output)) throw new Error(`${command}: ${String(expected)} is not in:\n${output}`);
-    return output;
-  }, patiently);
-}
+const shows = async (command: string, expected: RegExp): Promise<string> => await untilShown(type, command, expected);
 
 const cleanup = new AsyncDisposableStack();
 t.teardown(async () => await cleanup.disposeAsync());
@@ -89,8 +68,8 @@ await makeHome(home, etcdctl);
 const [link = ''] = await commandsOf('docs/installation.md', 'Install');
 await type(link.replace('sudo ', '').replace('/usr/local', home));
 
-const [start = ''] = await commandsOf('README.md', 'Run it without containers');
-const terminal = shell.open(asUser(`${start} -- --port-base ${portBase}`));
+const [start = ''] = await commandsOf('README.md', 'Run it without Docker');
+const terminal = shell.open(asUser(`${start} -- --runtime process --port-base ${portBase}`));
 cleanup.defer(async () => await terminal.interrupt());
 await terminal.sees(/Ctrl-C stops the cluster/u);
 const lowestPort = Number(await readFile('/proc/sys/net/ipv4/ip_unprivileged_port_start', 'utf8'));
@@ -101,7 +80,10 @@ await t.test('a fresh checkout generates its schemas, and then starts the cluste
 
 await t.test('the banner names the runtime and its limits', async (t) => {
   t.not(await type('id -u'), '0\n');
-  t.match(terminal.shown, /^Runtime: process\..*\nTo run images, .*: naru up --runtime .* --data-dir \.naru-images$/mu);
+  t.match(
+    terminal.shown,
+    /^Runtime: process\.[^]*\nTo run images, .*:\n .*naru down; naru up --runtime .* --data-dir \.naru-images$/mu,
+  );
   t.equal(/Service ports below \d+ refuse connections[^]*sysctl -w/u.test(terminal.shown), lowestPort > 53);
 });
 
@@ -110,43 +92,20 @@ await t.test('the output of every tutorial step matches the page', async (t) => 
   t.ok(await shows('kubectl --kubeconfig .naru/admin.kubeconfig get namespaces', /^(?![^]*tutorial)[^]*default/u));
 });
 
-/** What the tour's read-only commands print. */
-const outputs: readonly (readonly [command: RegExp, output: RegExp])[] = [
-  [/^curl /u, /^hello from /u],
-  [/^kubectl get pods/u, /hello-\S+ +1\/1 +Running/u],
-  [/^kubectl logs .*hello/u, /\S/u],
-  [/^kubectl logs .*logbook/u, / was here$/mu],
-  [/^kubectl top/u, /hello-\S+ +\d+m +\d+Mi/u],
-  [/^kubectl explain/u, /seats/u],
-  [/^etcdctl /u, /minions\/node-1/u],
-];
-
 await t.test('every command of the tour works', async (t) => {
-  const commands = [
-    ...(await stepsOf(TUTORIAL, KUBECTL_TOUR)).flatMap(linesOf),
-    ...(await commandsOf('docs/reference/store.md', 'etcdctl')),
-  ];
-  if (commands.some((each) => each.includes('examples/apps')))
-    throw new Error('examples/apps do not run on process nodes');
-  for (const command of commands) {
-    const [, expected] = outputs.find(([each]) => each.test(command)) ?? [];
-    if (expected !== undefined) t.match(await shows(command, expected), expected, command);
-    else if (command.includes(' exec -it '))
-      t.match(
-        await type(`echo 'echo "uid $(id -u)"' | ${command}`),
-        containing(`uid ${isRoot ? NOBODY : process.getuid?.()}`),
-      );
-    else if (command.includes('KUBERNETES_SERVICE_HOST'))
-      t.match(await type(command), /"APIVersions"/u, 'a pod reaches the API through its environment');
-    else t.equal((await type(command)).includes('process runtime'), command.includes('volume.yaml'), command);
-  }
+  await followTour(t, type, 'processes');
+  t.equal(await type('kubectl exec deployment/web -- id -u'), `${isRoot ? NOBODY : process.getuid?.()}\n`);
+  t.ok(await shows('kubectl top pods', /web-\S+ +\d+m +\d+Mi/u));
+  for (const command of await commandsOf('docs/reference/store.md', 'etcdctl'))
+    await (command.startsWith('etcdctl ') ? shows(command, /minions\/node-1/u) : type(command));
 });
 
-await t.test('the examples answer at their ClusterIP and Ingress', async (t) => {
+await t.test('the examples answer at their ClusterIP and load balancer', async (t) => {
   await type('kubectl apply -f examples/hello.yaml');
   const ip = await type(`kubectl get service hello -o 'jsonpath={.spec.clusterIP}'`);
+  const external = await type(`kubectl get service web -o 'jsonpath={.status.loadBalancer.ingress[0].ip}'`);
   t.ok(await shows(`curl -sS http://${ip}:8080/`, /^hello from hello-/u));
-  t.ok(await shows(`curl -sS -H 'host: landing.example' http://127.0.0.1:6448/`, /^hello from web-/u));
+  t.ok(await shows(`curl -sS http://${external}:8080/`, /^hello from web-/u));
   // Where any user may bind port 80, it answers; elsewhere an event explains why it does not.
   t.ok(
     await (lowestPort <= 80

@@ -9,12 +9,12 @@ export async function testFirstSteps(t: Test, installation: Installation, banner
   const { packageDir, portBase } = installation;
   t.match(banner, /^ready in /mu);
   t.notMatch(banner, /\bnpx /u, 'in another directory, npx would fetch an unrelated package');
-  t.match(banner, /^To run images, .*: \S*naru\S* up --runtime (?:docker|containerd)/mu);
+  t.match(banner, /^To run images, .*:\n .*naru\S* (?:up --runtime (?:docker|containerd)|doctor)/mu);
   t.equal(
     /^Warning: (To run images.*)/mu.exec(
       await installation.sh('kubectl create deployment nginx --image=nginx --dry-run=server 2>&1'),
     )?.[1],
-    /^To run images.*/mu.exec(banner)?.[0],
+    /^To run images.*\n.*/mu.exec(banner)?.[0].replace('\n ', ''),
     "kubectl's warning has the banner's command",
   );
   const examples = join(packageDir, 'examples');

@@ -67,6 +67,9 @@ export const upCommand = command({
   details: `The command supervises the cluster's processes and restarts any that exit. Ctrl-C stops the cluster
 gracefully; a second Ctrl-C kills the pods. The admin kubeconfig is admin.kubeconfig in the data directory.
 
+Without --runtime, a new cluster runs container images on containerd, with --egress, if \`naru doctor\` finds that
+it works. Otherwise its pods are host processes.
+
 Cluster options are saved in cluster.json in the data directory, and apply to later starts until a flag
 overrides them; an empty value removes one. --port-base, --kv, --runtime, --host-node, --cni and the CIDRs
 are fixed when the cluster is created.

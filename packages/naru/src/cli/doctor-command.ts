@@ -1,13 +1,15 @@
 import { messageOf, type FlagTable } from '@naru/component';
 import { findProxy, nativeProxies } from '@naru/node';
 import { invocation, unsupportedSystem } from '../base/installation.ts';
+import type { CommandContext } from '../base/terminal.ts';
 import { describeFirewalls } from '../host/network/other-firewalls.ts';
 import { chooseRanges, describeOverlaps } from '../host/network/route-overlaps.ts';
-import { missingRequirements, NOT_LINUX } from '../host/requirements.ts';
+import { missingForImagesIn, NOT_LINUX, unmetRequirements } from '../host/requirements.ts';
+import { describeUnmet } from '../host/unmet.ts';
 import { describeCluster, reconfigure } from '../machine/describe-machine.ts';
 import { processNotes } from '../nodes/process/process-nodes.ts';
-import { missingForDocker } from '../places/docker/requirements.ts';
-import { missingForLimits } from '../places/rootless/delegated-cgroup.ts';
+import { missingForDocker } from '../host/docker-requirements.ts';
+import { missingForCgroups } from '../host/delegated-cgroup.ts';
 import { containerNetwork } from '../spec/container-network.ts';
 import { defaultOptions } from '../spec/options.ts';
 import { command, type Call } from './command.ts';
@@ -39,18 +41,20 @@ async function networkNotes(): Promise<readonly string[]> {
   );
 }
 
-async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagnosis> {
+async function diagnose(runtime: Runtime, { env, dataDir }: CommandContext): Promise<Diagnosis> {
   const flags = `--runtime ${runtime}`;
   if (runtime === 'docker') return { flags, missing: await missingForDocker(env), notes: [] };
   if (runtime === 'hollow' && unsupportedSystem(process.platform) === undefined)
     return { flags, missing: [], notes: ['pods are simulated'] };
   if (process.platform !== 'linux') return { flags, missing: [NOT_LINUX], notes: [] };
   if (runtime === 'process') return { flags, missing: [], notes: processNotes() };
-  const missing = missingRequirements(env);
+  const missing = [...(await unmetRequirements(env)).map(describeUnmet), ...missingForImagesIn(dataDir)];
+  const cgroup = await missingForCgroups(env);
+  const ofLimits = cgroup === undefined ? [] : [`CPU and memory limits are not enforced without ${cgroup}`];
   return {
     flags: `${flags} --egress`,
     missing,
-    notes: [(await missingForLimits(env)) ?? [], await networkNotes()].flat(),
+    notes: [...ofLimits, ...(await networkNotes())],
   };
 }
 
@@ -63,7 +67,7 @@ async function doctor({ values: { runtime: chosen }, context }: Call<typeof doct
     return isAvailable;
   };
   for (const runtime of runtimes.filter((each) => each === (chosen ?? each)))
-    if (report(runtime, await diagnose(runtime, context.env))) isAnyAvailable = true;
+    if (report(runtime, await diagnose(runtime, context))) isAnyAvailable = true;
   for (const name of chosen === undefined && process.platform === 'linux' ? nativeProxies : []) {
     const found = await findProxy(name).then(
       ({ withoutPlainHttp2 = [], avoidsHttp2 = [] }) => ({

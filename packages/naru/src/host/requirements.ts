@@ -1,6 +1,7 @@
 /** The host requirements of container nodes. Each unmet requirement is one line that names the problem and its remedy. */
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, statfsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { attempt } from '@naru/api/attempt';
 import { UsageError } from '@naru/component';
 import {
   cgroupControllers,
@@ -12,102 +13,116 @@ import {
   tryProgramSync,
   withSystemPath,
 } from '@naru/node';
-import { missingForUser } from './user-requirements.ts';
+import { missingForCgroups, requiredControllers } from './delegated-cgroup.ts';
+import { CNI_PLUGINS, uninstalled, type Program } from './packages.ts';
+import { describeUnmet, type Unmet } from './unmet.ts';
+import { unmetForUser } from './user-requirements.ts';
 
-type Programs = readonly (readonly [program: string, debianPackage: string])[];
+/** The programs that a node needs beside a runtime, beside them for its own containerd, and beside those without root. */
+const networkPrograms = ['ip', 'iptables', 'nft', 'conntrack'] as const;
+const nodePrograms = ['containerd', 'runc', 'nsenter', 'sysctl', ...networkPrograms] as const;
+const rootlessPrograms = ['rootlesskit', 'slirp4netns', 'newuidmap', 'newgidmap'] as const;
 
-/** The programs that a container node needs. */
-const nodePrograms: Programs = [
-  ['containerd', 'containerd'],
-  ['runc', 'runc'],
-  ['ip', 'iproute2'],
-  ['nsenter', 'util-linux'],
-  ['sysctl', 'procps'],
-  ['iptables', 'iptables'],
-  ['nft', 'nftables'],
-  ['conntrack', 'conntrack'],
-];
-const rootlessPrograms: Programs = [
-  ['rootlesskit', 'rootlesskit'],
-  ['slirp4netns', 'slirp4netns'],
-  ['newuidmap', 'uidmap'],
-  ['newgidmap', 'uidmap'],
-];
+/** The file systems that cannot be the upper layer of overlayfs, by their type in statfs(2). */
+const unsuitableFileSystems: Readonly<Record<number, string>> = {
+  0x79_4c_76_30: 'overlayfs',
+  0x69_69: 'NFS',
+  0xf1_5f: 'eCryptfs',
+  0x01_02_19_97: '9p',
+  0xff_53_4d_42: 'CIFS',
+  0xfe_53_4d_42: 'SMB',
+  0x78_6f_42_56: 'vboxsf',
+  0x4d_44: 'FAT',
+};
 
 export const cniPlugins = ['bridge', 'host-local', 'loopback', 'portmap'] as const;
 const cniPluginDirs = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
-/** The cgroup controllers that resource limits need. */
-export const requiredControllers = ['cpu', 'memory', 'pids'] as const;
 export const NOT_LINUX = 'not running Linux: use --runtime docker instead';
+const NOT_ROOT = 'not running as root: use sudo';
 
 /** The first standard directory that contains all required CNI plugins. */
 export function findCniPluginDir(): string | undefined {
   return cniPluginDirs.find((dir) => cniPlugins.every((each) => existsSync(join(dir, each))));
 }
 
-/** Names only the packages of missing programs: Debian's containerd and runc conflict with Docker CE's containerd.io. */
-function missingPrograms(programs: Programs, path: string): readonly string[] {
-  const missing = programs.filter(([name]) => !hasProgram(name, path));
-  if (findCniPluginDir() === undefined) missing.push(['CNI plugins', 'containernetworking-plugins']);
-  if (missing.length === 0) return [];
-  const packages = new Set(missing.map(([, debian]) => debian));
-  const remedy = `sudo apt-get install ${[...packages].join(' ')}`;
-  const names = missing.map(([name]) => name).join(', ');
-  return [
-    hasProgram('apt-get', path)
-      ? `missing ${names}: ${remedy}`
-      : `missing ${names}: install them with your package manager (on Debian and Ubuntu: ${remedy})`,
-  ];
+function unmetPrograms(programs: readonly Program[], env: NodeJS.ProcessEnv): readonly Unmet[] {
+  const missing = programs.filter((name) => !hasProgram(name, env['PATH'] ?? ''));
+  if (findCniPluginDir() === undefined) missing.push(CNI_PLUGINS);
+  return missing.length === 0 ? [] : [uninstalled(missing, env)];
 }
 
-/** The problems of an installed containerd. */
-function missingInContainerd(path: string): readonly string[] {
+/** The problems of an installed containerd, and its version. */
+function inspectContainerd({ PATH: path = '' }: NodeJS.ProcessEnv): { problems: readonly string[]; version?: string } {
   const containerd = findProgram('containerd', path);
-  if (containerd === undefined) return [];
-  const missing: string[] = [];
-  if (!hasProgram('ctr', path))
-    missing.push(`missing ctr: add the ctr that was released with ${containerd} to the PATH`);
-  const [version] = /(?<= v?)1\.[0-5]\.\d+/u.exec(tryProgramSync(containerd, ['--version'])) ?? [];
-  if (version !== undefined) missing.push(`${containerd} is version ${version}: upgrade it to 1.6 or later`);
-  return missing;
+  if (containerd === undefined) return { problems: [] };
+  const [version = ''] = /(?<= v?)\d+\.\d+\.\d+/u.exec(tryProgramSync(containerd, ['--version'])) ?? [];
+  const problems = [
+    !hasProgram('ctr', path) && `missing ctr: add the ctr that was released with ${containerd} to the PATH`,
+    /^1\.[0-5]\./u.test(version) && `${containerd} is version ${version}: upgrade it to 1.6 or later`,
+  ];
+  return { problems: problems.filter((each) => each !== false), version };
 }
 
-/** The unmet requirements of container nodes that run as root, as those of `naru join` always do. */
-export function missingAsRoot(env: NodeJS.ProcessEnv): readonly string[] {
-  if (process.platform !== 'linux') return [NOT_LINUX];
+const withoutCommand = (...problems: readonly (string | false | undefined)[]): readonly Unmet[] =>
+  problems.flatMap((problem) => (problem ? { problem } : []));
+
+function unmetAsRoot(env: NodeJS.ProcessEnv): readonly Unmet[] {
+  if (process.platform !== 'linux') return withoutCommand(NOT_LINUX);
   const isRoot = process.getuid?.() === 0;
-  const path = (isRoot ? env : withSystemPath(env))['PATH'] ?? '';
+  const ofRoot = isRoot ? env : withSystemPath(env);
   const there = cgroupControllers();
   // Without root, a cluster runs even if it has no cgroups.
   const off = isInUserNamespace() ? [] : requiredControllers.filter((each) => !there.includes(each));
   const parameters = off.map((each) => `cgroup_enable=${each}`).join(' ');
+  const isConfined = isRoot && !(hasCapability('SYS_ADMIN') && hasCapability('NET_ADMIN'));
   return [
-    ...(isRoot ? [] : ['not running as root: use sudo']),
-    ...missingPrograms(nodePrograms, path),
-    ...missingInContainerd(path),
-    ...(off.length === 0
-      ? []
-      : [`missing cgroup controllers ${off.join(', ')}: add ${parameters} to the kernel command line, and reboot`]),
+    ...withoutCommand(
+      !isRoot && NOT_ROOT,
+      isConfined && 'root lacks CAP_SYS_ADMIN or CAP_NET_ADMIN: if this is a container, make it privileged',
+    ),
+    ...unmetPrograms(nodePrograms, ofRoot),
+    ...withoutCommand(
+      ...inspectContainerd(ofRoot).problems,
+      off.length > 0 &&
+        `missing cgroup controllers ${off.join(', ')}: add ${parameters} to the kernel command line, and reboot`,
+    ),
   ];
 }
+
+/** The unmet requirements of container nodes that run as root, as those of `naru join` always do. */
+export const missingAsRoot = (env: NodeJS.ProcessEnv): readonly string[] => unmetAsRoot(env).map(describeUnmet);
 
 /** The unmet requirements of a node that uses a runtime of the host. */
 export function missingForHostRuntime(env: NodeJS.ProcessEnv): readonly string[] {
   if (process.platform !== 'linux') return [NOT_LINUX];
-  if (process.getuid?.() !== 0) return ['not running as root: use sudo'];
-  const programs = nodePrograms.filter(([name]) => ['ip', 'iptables', 'nft', 'conntrack'].includes(name));
-  return missingPrograms(programs, env['PATH'] ?? '');
+  return process.getuid?.() === 0 ? unmetPrograms(networkPrograms, env).map(describeUnmet) : [NOT_ROOT];
 }
 
 /** The unmet requirements of `naru up --runtime containerd` for the current user, with or without root. */
-export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
-  if (process.platform !== 'linux' || process.getuid?.() === 0) return missingAsRoot(env);
-  const path = withSystemPath(env)['PATH'] ?? '';
+export async function unmetRequirements(userEnv: NodeJS.ProcessEnv): Promise<readonly Unmet[]> {
+  if (process.platform !== 'linux' || process.getuid?.() === 0) return unmetAsRoot(userEnv);
+  const env = withSystemPath(userEnv);
+  const { problems, version = '' } = inspectContainerd(env);
+  // containerd 2.0 removed the setting disable_cgroup.
+  const cgroup = Number.parseInt(version, 10) >= 2 ? await missingForCgroups(env) : undefined;
   return [
-    ...missingPrograms([...nodePrograms, ...rootlessPrograms], path),
-    ...missingInContainerd(path),
-    ...missingForUser({ rootlessKit: findProgram('rootlesskit', path) }),
+    ...unmetPrograms([...nodePrograms, ...rootlessPrograms], env),
+    ...withoutCommand(
+      ...problems,
+      cgroup && `without root, containerd ${version} starts no pod unless it has ${cgroup}`,
+    ),
+    ...unmetForUser({ rootlessKit: findProgram('rootlesskit', env['PATH'] ?? '') }),
   ];
+}
+
+/** The unmet requirement of a directory for containerd's images and containers, if any. The directory need not exist. */
+export function missingForImagesIn(dir: string): readonly string[] {
+  const type = attempt(() => statfsSync(dir).type);
+  if (type === undefined) return dirname(dir) === dir ? [] : missingForImagesIn(dirname(dir));
+  const name = unsuitableFileSystems[type];
+  return name === undefined
+    ? []
+    : [`${dir} is on ${name}, where containerd cannot create containers: choose a --data-dir on a local disk`];
 }
 
 /**

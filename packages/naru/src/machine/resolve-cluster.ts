@@ -10,7 +10,7 @@ import { identifyHost } from '../nodes/host/host-identity.ts';
 import { runDirOf } from '../nodes/host/host-node.ts';
 import { checkHostRuntime, chooseHostRuntime, type HostRuntimeRequest } from '../nodes/host/runtime-checks.ts';
 import type { NodeIdentity } from '../nodes/nodes.ts';
-import { findCgroupSource } from '../places/rootless/delegated-cgroup.ts';
+import { findCgroupSource } from '../host/delegated-cgroup.ts';
 import { isInNamespaces } from '../places/rootless/namespace-processes.ts';
 import { findLostRange, onlyRanges } from '../spec/address-ranges.ts';
 import { containerNetwork } from '../spec/container-network.ts';
@@ -20,6 +20,7 @@ import type { AddressRanges, ChosenOptions, ClusterOptions } from '../spec/optio
 import { ANY_ADDRESS } from '../spec/ports.ts';
 import { fixedOptionError } from '../spec/problems.ts';
 import { checkMachine } from './check-machine.ts';
+import { withChosenRuntime } from './choose-runtime.ts';
 import { describeCluster, placeCluster, reconfigure, savedOptionsOf } from './describe-machine.ts';
 import { checkedPool } from './load-balancer-pool.ts';
 import type { ControlPlane } from './machine.ts';
@@ -66,13 +67,13 @@ function withHostNode(options: SavedOptions): SavedOptions {
     : options;
 }
 
-/** The cluster that the flags ask for. Its runtime has not been contacted yet. @throws UsageError or RefusedError */
-export async function resolveCluster(
-  { chosen, readOthers, hostRuntime }: ClusterChoices,
+/** @param given includes the options of `readOthers` */
+async function resolveGiven(
+  given: ChosenOptions,
+  { chosen, hostRuntime }: ClusterChoices,
   { dataDir, env }: CommandContext,
 ): Promise<ControlPlane> {
-  const given = { ...chosen, ...(await readOthers?.()), launcher: launcherSettings(env) };
-  const merged = await resolveOptions(dataDir, given);
+  const merged = await resolveOptions(dataDir, { ...given, launcher: launcherSettings(env) });
   validatePlatform(merged);
   const requested = withHostNode(merged);
   checkMachine(placeCluster(requested));
@@ -84,6 +85,12 @@ export async function resolveCluster(
   return describeCluster({ ...options, loadBalancerPool: checkedPool(placeCluster(options), networksOf) });
 }
 
+/** The cluster that the flags ask for. Its runtime has not been contacted yet. @throws UsageError or RefusedError */
+export async function resolveCluster(choices: ClusterChoices, context: CommandContext): Promise<ControlPlane> {
+  const given = { ...choices.chosen, ...(await choices.readOthers?.()) };
+  return await withChosenRuntime(given, async (options) => await resolveGiven(options, choices, context), context);
+}
+
 /** Contacts the host's runtime, if the cluster uses one, and finds out how to get images otherwise. */
 export async function withRuntime(
   controlPlane: ControlPlane,
@@ -93,7 +100,7 @@ export async function withRuntime(
   const options = savedOptionsOf(controlPlane);
   const choice = chooseHostRuntime(request, options.hostRuntime);
   if (choice === undefined)
-    return reconfigure(controlPlane, { imageAdvice: controlPlane.nodes.adviseOnImages?.(context) });
+    return reconfigure(controlPlane, { imageAdvice: await controlPlane.nodes.adviseOnImages?.(context) });
   const runDir = options.machine ? runDirOf(options.machine.name) : containerNetwork(options).runFolder;
   refuseOtherOwner({ runDir, dataDir: context.dataDir });
   return describeCluster({ ...options, hostRuntime: await checkHostRuntime(choice, runDir, context, options.cni) });

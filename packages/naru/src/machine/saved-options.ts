@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { UsageError } from '@naru/component';
 import type { LauncherSettings } from '../base/launcher-settings.ts';
 import type { NodeIdentity } from '../nodes/nodes.ts';
-import type { CgroupSource } from '../places/rootless/delegated-cgroup.ts';
+import type { CgroupSource } from '../host/delegated-cgroup.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { mergeExtraConfig } from '../spec/extra-config.ts';
 import type { HostRuntime } from '../spec/host-runtime.ts';

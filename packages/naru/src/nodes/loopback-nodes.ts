@@ -47,7 +47,7 @@ export function loopbackNodes(
       ),
       cni === 'none' && '--cni none requires a runtime that runs images; see `naru doctor`',
     ],
-    adviseOnImages: (context) => adviseOtherRuntime(options.portBase, context),
+    adviseOnImages: async (context) => await adviseOtherRuntime(options.portBase, context),
     openHost: () => withoutResources(runtime),
   };
 }

@@ -15,7 +15,7 @@ export interface PreparedHost extends AsyncDisposable, Pick<HostKeeper, 'faults'
 
 export interface NodeHost {
   /** @throws UsageError if the host does not meet the requirements; RefusedError if another data directory owns the resources */
-  check(): void;
+  check(): Promise<void> | void;
   /** Sets up the network and the runtimes. Disposal releases them, unless a supervisor that failed to take over has left processes. */
   prepare(): Promise<PreparedHost | undefined>;
   /**

@@ -84,7 +84,7 @@ export interface ClusterNodes extends Nodes {
   /** The rules for the options of a start. */
   readonly problems: readonly Problem[];
   /** Set if the nodes cannot run or pull images: what the user can do about it. A command comes last, so that it is easy to copy. */
-  readonly adviseOnImages?: ((context: AdviceContext) => string) | undefined;
+  readonly adviseOnImages?: ((context: AdviceContext) => Promise<string> | string) | undefined;
   /** A warning if the cluster has workloads that these nodes refuse to run. */
   readonly warnOfWorkloads?: (cluster: RunningCluster, context: CommandContext) => Promise<string | undefined>;
 }

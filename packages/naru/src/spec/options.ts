@@ -96,6 +96,7 @@ export interface ClusterOptions extends Omit<RowOptions, 'runtime' | 'hostNode'>
   readonly imageAdvice?: string | undefined;
 }
 
+/** The runtime is that of a directory without options. A new cluster chooses its own. */
 export const defaultOptions = { portBase: 6440, kv: 3, apiservers: 2, nodes: 2, runtime: 'process' } as const;
 
 export interface BackupSettings {
@@ -216,7 +217,7 @@ export const optionFlags = {
     type: 'string',
     values: [...containerRuntimes, 'docker'],
     description:
-      'Pod runtime: process (host processes), hollow (simulated pods), containerd, docker (the cluster in one container), or remote, which --container-runtime-endpoint implies. (default process, or hollow on macOS)',
+      'Pod runtime: process (host processes), hollow (simulated pods), containerd, docker (the cluster in one container), or remote, which --container-runtime-endpoint implies. (default containerd if it works on this host, otherwise process; hollow on macOS)',
   },
   'host-images': {
     option: 'hostImages',
@@ -286,7 +287,7 @@ export const optionFlags = {
     option: 'egress',
     type: 'boolean',
     description:
-      'Allow container nodes and their pods to reach external networks through NAT. Required to pull images. (default true with --runtime docker)',
+      'Allow container nodes and their pods to reach external networks through NAT. Required to pull images. (default true, but false with --runtime containerd)',
   },
   disable: {
     option: 'disabledAddons',

@@ -4,6 +4,7 @@ import { hollowMaxPods, hollowNodeIps, LOOPBACK, overflowPodCidr } from '@naru/e
 import type { ClusterOptions } from '../../spec/options.ts';
 import { portOffsets } from '../../spec/ports.ts';
 import { withoutIngress, type Problem } from '../../spec/problems.ts';
+import { adviceLines } from '../image-advice.ts';
 import { blockOf, loopbackNodeAddress, loopbackNodes, userspaceProxyFlags } from '../loopback-nodes.ts';
 import type { RuntimeSettings } from '../node-processes.ts';
 import type { ClusterNodes } from '../nodes.ts';
@@ -58,10 +59,10 @@ export function hollowNodes(options: ClusterOptions, { isPortable }: { readonly 
     notice: () =>
       [
         'Runtime: hollow. Pods are reported as Running, but nothing is executed.',
-        options.imageAdvice ?? [],
         nodes >= MANY_NODES && !isPortable && !sharesProcess
           ? `Each node has two processes. With --nodes 0 --node-group count=${nodes}, all share one.`
           : [],
+        adviceLines(options.imageAdvice),
       ].flat(),
   };
 }

@@ -9,7 +9,8 @@ import { claimedRanges, claimMachine, refuseOtherOwner } from '../../host/machin
 import { relayDns } from '../../host/network/dns-relay.ts';
 import { setSysctl } from '../../host/network/kernel-settings.ts';
 import { loopbackPorts } from '../../host/registries/registry-hosts.ts';
-import { missingAsRoot, missingRequirements, refuseMissing } from '../../host/requirements.ts';
+import { missingAsRoot, missingForImagesIn, refuseMissing, unmetRequirements } from '../../host/requirements.ts';
+import { describeUnmet } from '../../host/unmet.ts';
 import type { Place } from '../../places/place.ts';
 import { isDisabled } from '../../spec/addons.ts';
 import { rangesOf } from '../../spec/address-ranges.ts';
@@ -37,14 +38,18 @@ export function containerNodesHost(
 ): NodeHost {
   const { dataDir, portBase, listen, cni, registries = {} } = options;
   const claimant = { runDir: network.runFolder, dataDir, ranges: rangesOf(options) };
+  const nodes = network.nodes.map((node, i) => withDirectories(node, i + 1, options));
   const removeAll = async (): Promise<void> => {
     await killStrayContainers(network);
     await removeNetwork(containerNetwork({ ...options, ...claimedRanges(network.runFolder) }), portBase);
     await removeRunDir(claimant, network.cgroup);
   };
   return {
-    check() {
-      refuseMissing('--runtime containerd', missingRequirements(env));
+    async check() {
+      // The user's configuration may select a snapshotter other than overlayfs.
+      const dirs = registries.containerdConfig ? [] : nodes.slice(0, 1).map(({ containerdDir }) => containerdDir);
+      const missing = [...(await unmetRequirements(env)).map(describeUnmet), ...dirs.flatMap(missingForImagesIn)];
+      refuseMissing('--runtime containerd', missing);
       if (place.namespaces === undefined) refuseOtherOwner(claimant);
     },
     async prepare() {
@@ -72,7 +77,6 @@ export function containerNodesHost(
       await setUpHost(parts);
       if (options.egress === true && isDisabled('cluster-dns', options))
         for (const { hostAddress: host } of network.links) resources.use(await relayDns({ host, port: dnsPort }));
-      const nodes = network.nodes.map((node, i) => withDirectories(node, i + 1, options));
       const namespaces = nodes.map(({ namespace }) => namespace);
       resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));
       const disableCgroup = place.lacksCgroups === true;

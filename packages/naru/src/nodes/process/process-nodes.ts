@@ -4,6 +4,7 @@ import { allowPortCommand, lowestBindablePort } from '@naru/node';
 import { isDisabled } from '../../spec/addons.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { DNS_PORT, portOffsets } from '../../spec/ports.ts';
+import { adviceLines } from '../image-advice.ts';
 import { blockOf, loopbackNodeAddress, loopbackNodes, userspaceProxyFlags } from '../loopback-nodes.ts';
 import { imageAdviceFlag } from '../node-processes.ts';
 import type { ClusterNodes } from '../nodes.ts';
@@ -34,8 +35,8 @@ function notice({ hostImages, imageAdvice }: ClusterOptions, lowestPort: number)
   return [
     'Runtime: process. Pods run as host processes, without isolation; images such as nginx do not run.',
     hostImages === undefined ? [] : `The commands of these images run on this host (--host-images): ${hostImages}`,
-    imageAdvice ?? [],
     needsRootForDns(lowestPort) ? ofLowPorts : [],
+    adviceLines(imageAdvice),
   ].flat();
 }
 

@@ -32,7 +32,7 @@ import { innerCommand, type DockerCluster } from './docker-cluster.ts';
 import { collectHostFiles, type HostFiles } from './host-files.ts';
 import { ensureImage, INSTALL_DIR } from './image.ts';
 import { ensureNetwork } from './network.ts';
-import { missingForDocker, readEngineInfo } from './requirements.ts';
+import { missingForDocker, readEngineInfo } from '../../host/docker-requirements.ts';
 
 /** The line by which naru in the container reports that the cluster is ready. */
 const READY_LINE = 'The cluster is ready.';

@@ -164,7 +164,7 @@ async function joinAsNode(request: JoinRequest, saved: Worker | undefined, conte
   const { options, nodes } = worker;
   // At once, because the directory now has the node's credentials.
   await commitOptions(worker, saved, context);
-  nodes.openHost(context).check();
+  await nodes.openHost(context).check();
   const start: Start = {
     request,
     lock,

@@ -83,7 +83,7 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
   if (options.ipFamily !== undefined)
     refuseMissing(`--ip-family ${options.ipFamily}`, missingForIpv6({ canEnable: place.mayEnableIpv6 === true }));
-  controlPlane.nodes.openHost(context).check();
+  await controlPlane.nodes.openHost(context).check();
   await requireIngressProxy(controlPlane);
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   const namespaces = namespacesToEnter(place, env);

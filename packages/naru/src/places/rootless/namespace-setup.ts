@@ -13,7 +13,7 @@ import { containerNetwork } from '../../spec/container-network.ts';
 import { HOST_NAME } from '../../spec/host-name.ts';
 import { adminClient } from '../../state/admin-client.ts';
 import type { NamespacedCluster } from '../place.ts';
-import { CGROUP_ROOT, type CgroupSource } from './delegated-cgroup.ts';
+import { CGROUP_ROOT, type CgroupSource } from '../../host/delegated-cgroup.ts';
 import { PortPublisher, RootlessKitPorts, type Port } from './port-publisher.ts';
 import { fixedPorts, stateDirOf } from './rootlesskit.ts';
 

@@ -4,13 +4,13 @@ import { HOST_NAME } from '../../spec/host-name.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { loopbackServerOf, type Problem } from '../../spec/problems.ts';
 import type { Place, UserNamespaces } from '../place.ts';
-import type { CgroupSource } from './delegated-cgroup.ts';
+import type { CgroupSource } from '../../host/delegated-cgroup.ts';
 import { clusterRoot, isInNamespaces } from './namespace-processes.ts';
 import { prepareNamespaces } from './namespace-setup.ts';
 import { fixedPorts, prepareLauncher, stopNamespaces } from './rootlesskit.ts';
 
 /** A socket's path has at most 107 bytes. RootlessKit's and the kubelets' sockets are in the data directory. */
-const DATA_DIR_BYTES_MAX = 70;
+export const DATA_DIR_BYTES_MAX = 70;
 
 function problems({ dataDir, listen, etcd }: ClusterOptions): readonly Problem[] {
   const local = loopbackServerOf(etcd);

@@ -17,7 +17,7 @@ import { loopbackPorts } from '../../host/registries/registry-hosts.ts';
 import { slirp } from '../../spec/address-ranges.ts';
 import { portOffsets } from '../../spec/ports.ts';
 import type { NamespacedCluster, UserNamespaces } from '../place.ts';
-import { inDelegatedScope, type CgroupSource } from './delegated-cgroup.ts';
+import { inDelegatedScope, type CgroupSource } from '../../host/delegated-cgroup.ts';
 import { findClusterProcesses, killProcesses, markerOf, namespaceOf } from './namespace-processes.ts';
 
 export const stateDirOf = (dataDir: string): string => join(dataDir, 'rootlesskit-state');

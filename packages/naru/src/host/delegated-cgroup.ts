@@ -3,11 +3,12 @@ import { existsSync } from 'node:fs';
 import { access, constants, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { runProgram } from '@naru/node';
-import { requiredControllers } from '../../host/requirements.ts';
 
 /** A new scope of the user's systemd instance, the current cgroup, or none, and so no resource limits. */
 export type CgroupSource = 'systemd' | 'current' | 'none';
 
+/** The cgroup controllers that resource limits need. */
+export const requiredControllers = ['cpu', 'memory', 'pids'] as const;
 export const CGROUP_ROOT = '/sys/fs/cgroup';
 const DELEGATE_FILE = '/etc/systemd/system/user@.service.d/delegate.conf';
 const SYSTEMD_TIMEOUT_MS = 30_000;
@@ -40,13 +41,12 @@ export async function findCgroupSource(env: NodeJS.ProcessEnv): Promise<CgroupSo
   return current !== undefined && (await isDelegated(current)) ? 'current' : 'none';
 }
 
-/** Why limits would not be enforced for the current user, with the remedy; undefined if they would be. */
-export async function missingForLimits(env: NodeJS.ProcessEnv): Promise<string | undefined> {
+/** What the current user needs for pods to have cgroups, with the remedy; undefined if they would have them. */
+export async function missingForCgroups(env: NodeJS.ProcessEnv): Promise<string | undefined> {
   if (process.getuid?.() === 0 || (await findCgroupSource(env)) !== 'none') return undefined;
-  const remedy = hasCgroupV2()
+  return hasCgroupV2()
     ? `a delegated cgroup: sudo mkdir -p ${dirname(DELEGATE_FILE)} && ` +
-      `printf '[Service]\\nDelegate=${requiredControllers.join(' ')}\\n' | sudo tee ${DELEGATE_FILE}, ` +
-      'reboot, and run naru in a login session, not under su or sudo'
+        `printf '[Service]\\nDelegate=${requiredControllers.join(' ')}\\n' | sudo tee ${DELEGATE_FILE}, ` +
+        'reboot, and run naru in a login session, not under su or sudo'
     : 'cgroup v2: add systemd.unified_cgroup_hierarchy=1 to the kernel command line, and reboot';
-  return `CPU and memory limits are not enforced without ${remedy}`;
 }

@@ -1,4 +1,5 @@
-import { DockerCli } from '../../host/docker-cli.ts';
+/** What `--runtime docker` needs from the Docker engine. */
+import { DockerCli } from './docker-cli.ts';
 
 /** The fields of `docker info` that naru reads. */
 export interface EngineInfo {
@@ -9,9 +10,14 @@ export interface EngineInfo {
   readonly ServerErrors?: readonly string[];
 }
 
+type Options = Pick<NonNullable<Parameters<DockerCli['output']>[1]>, 'timeoutMs'>;
+
+const LOCAL_ENDPOINT = /^(?:unix:|npipe:|tcp:\/\/(?:localhost|127\.[\d.]+|\[::1\])(?::\d+)?$)/u;
+const PODMAN = 'docker is Podman, which cannot run the cluster: use --runtime containerd, or install Docker';
+
 /** @throws Error with Docker's message if the engine does not answer */
-export async function readEngineInfo(docker: DockerCli): Promise<EngineInfo> {
-  const info = JSON.parse(await docker.output(['info', '--format', '{{json .}}'])) as EngineInfo;
+export async function readEngineInfo(docker: DockerCli, options: Options = {}): Promise<EngineInfo> {
+  const info = JSON.parse(await docker.output(['info', '--format', '{{json .}}'], options)) as EngineInfo;
   if (info.ServerErrors !== undefined) throw new Error(info.ServerErrors.join('; '));
   return info;
 }
@@ -26,13 +32,26 @@ function describeFailure({ message, cause }: Error): string {
 }
 
 /** Lists every requirement of `--runtime docker` that this host does not meet, with remedies. */
-export async function missingForDocker(env: NodeJS.ProcessEnv): Promise<readonly string[]> {
+export async function missingForDocker(env: NodeJS.ProcessEnv, options: Options = {}): Promise<readonly string[]> {
+  const docker = new DockerCli(env);
+  // Podman's own command has neither field.
+  const field = async (name: string, ...command: readonly string[]): Promise<string> =>
+    (await docker.output([...command, '--format', `{{${name}}}`], options).catch(() => '')).trim();
+  // This reads DOCKER_HOST or the current context, and does not contact the engine.
+  const endpoint = await field('.Endpoints.docker.Host', 'context', 'inspect');
+  if (endpoint.includes('://') && !LOCAL_ENDPOINT.test(endpoint))
+    return [
+      `the Docker engine at ${endpoint} is on another machine, where this one cannot reach the cluster's ports: ` +
+        'run naru there, or unset DOCKER_HOST and run `docker context use default`',
+    ];
   let info: EngineInfo;
   try {
-    info = await readEngineInfo(new DockerCli(env));
+    info = await readEngineInfo(docker, options);
   } catch (error) {
     return [describeFailure(error as Error)];
   }
+  // Docker's command may also talk to Podman's socket.
+  if (info.OSType === undefined || (await field('.Server.Components', 'version')).includes('Podman')) return [PODMAN];
   if (info.OSType === 'windows')
     return ['the Docker engine runs Windows containers: switch Docker Desktop to Linux containers'];
   const has = (option: string): boolean => info.SecurityOptions?.includes(`name=${option}`) === true;
