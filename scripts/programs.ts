@@ -256,6 +256,13 @@ export async function ensureRootless(): ReturnType<typeof ensureContainerd> {
   return programs;
 }
 
+/** RootlessKit 2 of Debian 13, which mounts /etc/hosts where version 1 copies it. @returns its directory @throws Error if it is unavailable */
+export async function ensureRootlessKit2(): Promise<string> {
+  const dir = await ensureCached('trixie-rootlesskit', async (to) => await unpackDebian(['rootlesskit'], to, 'trixie'));
+  if (dir === undefined) throw new Error("Debian 13's RootlessKit is unavailable");
+  return join(dir, 'usr', 'bin');
+}
+
 /**
  * A Docker engine with Compose, and what makes a Debian image, kept in the cache: unpacked, since an installed engine is a
  * service that starts by itself. @returns the directory that holds their `usr`; undefined where they are unavailable, as `ensureNft`

@@ -1,10 +1,10 @@
 // A new user without root, on a host with containerd: `npm start` with no flag, the README's nginx commands and the tutorial.
 // The host is a network namespace whose resolver and Docker Hub are small-internet.ts.
 import { once } from 'node:events';
-import { mkdir, symlink } from 'node:fs/promises';
+import { cp, symlink } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import t from '@naru/testkit/tap';
-import { ensureJq, ensureNginx, ensureRootless } from '../../scripts/programs.ts';
+import { ensureJq, ensureNginx, ensureRootless, ensureRootlessKit2 } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from '../containers/busybox-image.ts';
 import { writeHubCertificate, writeNginxLayout } from '../containers/nginx-registry.ts';
 import { cloneInto } from '../e2e/clone.ts';
@@ -50,7 +50,8 @@ cleanup.defer(() => void internet.kill());
 await once(internet.stdout, 'data');
 
 const checkout = await cloneInto(home, host.uid);
-await mkdir(join(home, 'bin'));
+// rootless.test.ts uses the host's own version.
+await cp(await ensureRootlessKit2(), join(home, 'bin'), { recursive: true });
 await symlink(join(checkout, 'bin', 'naru.mjs'), join(home, 'bin', 'naru'));
 const settings = [`cd naru`, `export PATH="$HOME/bin${delimiter}$PATH" npm_config_offline=true`, 'unset KUBECONFIG'];
 const shell = new ShellSession({ cwd: '/', env: process.env });

@@ -1,4 +1,4 @@
-/** The host requirements of container nodes. Each unmet requirement is one line that names the problem and its remedy. */
+/** The host requirements of container nodes. The `missing` functions describe each unmet one in a line, with its remedy. */
 import { existsSync, statfsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { attempt } from '@naru/api/attempt';
@@ -18,7 +18,7 @@ import { CNI_PLUGINS, uninstalled, type Program } from './packages.ts';
 import { describeUnmet, type Unmet } from './unmet.ts';
 import { unmetForUser } from './user-requirements.ts';
 
-/** The programs that a node needs beside a runtime, beside them for its own containerd, and beside those without root. */
+/** The programs that every node needs, even with a runtime of the host. */
 const networkPrograms = ['ip', 'iptables', 'nft', 'conntrack'] as const;
 const nodePrograms = ['containerd', 'runc', 'nsenter', 'sysctl', ...networkPrograms] as const;
 const rootlessPrograms = ['rootlesskit', 'slirp4netns', 'newuidmap', 'newgidmap'] as const;

@@ -16,7 +16,7 @@ interface ContainerdOptions extends NodeDirectories {
   readonly authConfigs?: Readonly<Record<string, object>>;
   /** Set if the host does not allow lowering oom_score_adj. Containers then get no lower value than containerd's own. */
   readonly restrictOomScoreAdj: boolean;
-  /** Set if no cgroup can be created. */
+  /** Set if no cgroup can be created. containerd 2 has no such setting. */
   readonly disableCgroup?: boolean | undefined;
 }
 
@@ -28,7 +28,7 @@ const DISABLED_PLUGINS = [
 
 /**
  * The config.toml of a node's containerd. It keeps all state in the node's own directories, and takes the pod network from
- * `cniTemplate`.
+ * `cniTemplate`. It is in version 2 of the format, which containerd 2 migrates: `bin_dir` and `enable_cdi` are gone from its own.
  */
 export function containerdConfig({
   containerdDir,
@@ -66,6 +66,7 @@ export function containerdConfig({
       conf_dir: cniConfDirOf(containerdDir),
       conf_template: hasBuiltInNetwork ? cniTemplateOf(containerdDir) : '',
     },
+    // containerd plans to remove `configs` in 2.7.
     registry: { config_path: hostsDir, ...(Object.keys(configs).length === 0 ? {} : { configs }) },
   };
   return stringify({

@@ -29,7 +29,7 @@ async function checkDataDir(dataDir: string): Promise<void> {
     throw new UsageError(`no cluster found in ${dataDir}; run \`naru up\` or \`naru join\` first`);
   if ((await savedMachine(dataDir)).place.namespaces !== undefined)
     throw new UsageError(
-      'a unit cannot run --runtime containerd without root; create the cluster with sudo, or with --runtime docker',
+      'a unit cannot run --runtime containerd without root; create the cluster with sudo, or with --runtime process or docker',
     );
 }
 

@@ -3,7 +3,7 @@ import { lstat, mkdir, readFile, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { services } from '@naru/api';
 import { EventRecorder } from '@naru/client';
-import { writeDurably, type Logger } from '@naru/component';
+import type { Logger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { readOrEmpty, runProgram } from '@naru/node';
 import { findLeftovers } from '../../host/processes/process-table.ts';
@@ -74,7 +74,8 @@ table ip naru-host-loopback {
 /** Names the host in the namespace's copy of /etc. A host without a network has only the address that the rules above refuse. */
 async function addHostName(env: NodeJS.ProcessEnv): Promise<void> {
   const [hosts, line] = [readOrEmpty('/etc/hosts'), `${env['NARU_HOST_ADDRESS'] || slirp.host} ${HOST_NAME}\n`];
-  if (!hosts.startsWith(line)) await writeDurably('/etc/hosts', line + hosts, { mode: 0o644 });
+  // In place, because RootlessKit 2 mounts its copy there.
+  if (!hosts.startsWith(line)) await writeFile('/etc/hosts', line + hosts);
 }
 
 /** Ports stay published on the host until the result is disposed. */
