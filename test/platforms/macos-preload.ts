@@ -51,8 +51,10 @@ for (const api of [fs, fs.promises])
       ]);
 intercept(net.Server.prototype, 'listen', checkSocket);
 intercept(net.Socket.prototype, 'connect', checkSocket);
-intercept(childProcess.ChildProcess.prototype, 'spawn', ([options]) =>
-  checkProgram((options as { file: string }).file),
-);
+intercept(childProcess.ChildProcess.prototype, 'spawn', ([options]) => {
+  const { file } = options as { file: string };
+  // A Mac may have Docker, but this one has none.
+  return file === 'docker' ? [{ ...(options as object), file: '/proc/0/absent' }] : checkProgram(file);
+});
 for (const name of ['spawnSync', 'execFileSync']) intercept(childProcess, name, ([file]) => checkProgram(file));
 syncBuiltinESMExports();

@@ -72,7 +72,7 @@ await t.test('what needs Linux is refused, with the alternatives', async (t) => 
 
 await t.test('the default cluster has hollow nodes, metrics and a dashboard', async (t) => {
   const output = await naru(`up --detach --port-base=${ports.portBase}`);
-  t.match(output, /kill kv-leader.*Runtime: hollow.*To run images, .*(?:up --runtime docker|doctor)/su);
+  t.match(output, /kill kv-leader.*Runtime: hollow.*To run images, .*naru\S* doctor$/msu);
   t.equal((await fetch(/dashboard: (\S+)/u.exec(output)?.[1] ?? '')).status, 200);
   await naru('kubeconfig merge');
   await kubectl('apply -f examples/hello.yaml');

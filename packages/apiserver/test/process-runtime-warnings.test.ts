@@ -89,7 +89,7 @@ await t.test('a container that will run is told where its volumes are, unless it
   };
   const moved = `container "web" will see the host's files at /data: the process runtime puts its volumes at $NARU_ROOT/data`;
   t.match(await warned({ command: ['ls', '/data'] }), [/on the host/u, moved, ADVICE]);
-  t.match(await warned({ image: 'naru.dev/hello:1' }), [moved, ADVICE]);
+  t.same(await warned({ image: 'naru.dev/hello:1' }), []);
   t.match(await warned({ command: ['sh', '-c'], args: ['ls $NARU_ROOT/data'] }), [/on the host/u, ADVICE]);
   t.match(await warned({}), [cannotRun, ADVICE]);
 });

@@ -81,7 +81,8 @@ function limitsOf(container: Container, hostPaths: ReadonlyMap<string, string | 
   const paths = volumeMounts
     .filter(({ name, mountPath }) => mountPath !== TOKEN_MOUNT_PATH && mountPath !== hostPaths.get(name))
     .map(({ mountPath }) => (mountPath.startsWith('/') ? mountPath : `/${mountPath}`));
-  const usesRoot = [...command, ...args].some((word) => word.includes('NARU_ROOT'));
+  // Without a command, the program is that of the hello image, which uses $NARU_ROOT.
+  const usesRoot = command.length === 0 || [...command, ...args].some((word) => word.includes('NARU_ROOT'));
   if (paths.length > 0 && !usesRoot)
     limits.push(
       `will see the host's files at ${paths.join(', ')}: the process runtime puts its volumes at ${paths.map((path) => `$NARU_ROOT${path}`).join(', ')}`,
