@@ -220,7 +220,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }): JSX.Ele
   const addOns = processes.filter(
     ({ role, node }) => node === undefined && !['kv', 'apiserver', ...loopRoles].includes(role),
   );
-  const latest = cluster.incidents.find(({ gap }) => gap !== undefined);
+  const latest = cluster.incidents.find(({ gaps }) => gaps.length > 0);
   return (
     <>
       <div class="card architecture">

@@ -37,10 +37,16 @@ interface ChartProps {
   readonly zeroMs: number;
   readonly zeroLabel?: string;
   readonly milestones?: readonly Milestone[];
-  readonly gap?: Interval | undefined;
+  readonly gaps?: readonly Interval[];
 }
 
-export function TimelineChart({ timeline, zeroMs, zeroLabel = '0', milestones = [], gap }: ChartProps): JSX.Element {
+export function TimelineChart({
+  timeline,
+  zeroMs,
+  zeroLabel = '0',
+  milestones = [],
+  gaps = [],
+}: ChartProps): JSX.Element {
   const { t } = usePage();
   const shareOf = (ms: number): number => Math.max(0, ms - timeline.fromMs) / (timeline.toMs - timeline.fromMs);
   const widthOf = ({ fromMs, toMs }: Interval): number => shareOf(toMs) - shareOf(fromMs);
@@ -100,11 +106,11 @@ export function TimelineChart({ timeline, zeroMs, zeroLabel = '0', milestones = 
           <svg viewBox="0 0 1000 10" preserveAspectRatio="none" aria-hidden="true">
             <path d={acknowledged.join('')} />
           </svg>
-          {gap !== undefined && (
-            <span class="gap-label" style={place(gap)}>
+          {gaps.map((gap) => (
+            <span key={gap.fromMs} class="gap-label" style={place(gap)}>
               {widthOf(gap) > LABEL_WIDTH_MIN / 2 && <b>{formatDuration(gap.toMs - gap.fromMs)}</b>}
             </span>
-          )}
+          ))}
         </div>
       </div>
       <div class="axis" aria-hidden="true">
@@ -136,25 +142,24 @@ function titleOf({ milestones }: Incident, t: Messages): string {
 
 export function IncidentCard({ incident }: { readonly incident: Incident }): JSX.Element {
   const { t } = usePage();
-  const { startMs, timeline, milestones, gap, durability } = incident;
-  const isBlocked = gap !== undefined && !milestones.some(({ kind }) => kind === 'firstWrite');
-  const duration = formatDuration(gap === undefined ? 0 : gap.toMs - gap.fromMs);
+  const { startMs, timeline, milestones, gaps, durability } = incident;
   return (
     <section class="card incident" data-ongoing={incident.ongoing}>
       <header>
         <h2>{titleOf(incident, t)}</h2>
         <time>{formatClock(startMs)}</time>
         <span class="results">
-          {gap !== undefined && (
+          {gaps.map(({ fromMs, toMs, ongoing }) => (
             <StateBadge
-              state={isBlocked ? 'failing' : 'paused'}
-              text={isBlocked ? t.gapOngoing(duration) : t.gap(duration)}
+              key={fromMs}
+              state={ongoing ? 'failing' : 'paused'}
+              text={(ongoing ? t.gapOngoing : t.gap)(formatDuration(toMs - fromMs))}
             />
-          )}
+          ))}
           <StateBadge state={durability.lost === 0 ? 'ready' : 'failing'} text={t.durability(durability)} />
         </span>
       </header>
-      <TimelineChart timeline={timeline} zeroMs={startMs} milestones={milestones} gap={gap} />
+      <TimelineChart timeline={timeline} zeroMs={startMs} milestones={milestones} gaps={gaps} />
       <ol class="milestones">
         {milestones.map((each, i) => (
           <li key={i} class={each.kind}>

@@ -67,8 +67,8 @@ export interface Incident {
   readonly ongoing: boolean;
   readonly timeline: Timeline;
   readonly milestones: readonly Milestone[];
-  /** The longest time between two acknowledged writes. It ends with the timeline while writes still fail. */
-  readonly gap?: Interval;
+  /** The pause in acknowledged writes at each loss of the leader or the quorum. It ends with the timeline while writes still fail. */
+  readonly gaps: readonly (Interval & { readonly ongoing: boolean })[];
   readonly durability: Durability;
 }
 

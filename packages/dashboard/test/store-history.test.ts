@@ -62,13 +62,43 @@ await t.test('a failover has its milestones in order, and the gap between two ac
   t.match(incident, {
     ongoing: false,
     startMs: 1020,
-    gap: { fromMs: 1000, toMs: 1250 },
+    gaps: [{ fromMs: 1000, toMs: 1250, ongoing: false }],
     durability: { checked: 21, lost: 0 },
   });
   t.strictSame(
     incident?.timeline.members[2]?.spans.map(({ state, fromMs }) => `${state} ${fromMs}`),
     ['follower 500', 'electing 1065', 'leader 1200'],
   );
+});
+
+await t.test('the gap contains the failure and its outage, and no later pause', async (t) => {
+  for (const [name, acknowledged, endMs] of [
+    ['a longer pause follows', [1250, 1300, 2100], 1250],
+    ['a committed write is acknowledged after the failure', [1030, 1250, 1300], 1250],
+    ['writes succeed before a poll finds the new leader', [1150, 1190, 1230], 1150],
+  ] as const) {
+    const { answer, silence, write, milestones } = stableStore();
+    silence('kv-1', 1020);
+    answer('kv-3', 1200, { leader: true, term: 3 });
+    for (const atMs of acknowledged) write(atMs);
+    t.strictSame(
+      milestones(0, 2200).filter((each) => each.includes('Write')),
+      ['lastWrite 1000', `firstWrite ${endMs}`],
+      name,
+    );
+  }
+});
+
+await t.test('each outage of an incident has its own gap', async (t) => {
+  const { history, answer, silence, writes } = stableStore();
+  silence('kv-1', 1020);
+  answer('kv-3', 1200, { leader: true, term: 3 });
+  writes(1250, 1550);
+  silence('kv-3', 1600);
+  t.strictSame(history.incidents(5000)[0]?.gaps, [
+    { fromMs: 1000, toMs: 1250, ongoing: false },
+    { fromMs: 1550, toMs: 5000, ongoing: true },
+  ]);
 });
 
 await t.test('a paused leader, whose timeout is reported after the election, still starts the incident', async (t) => {
@@ -88,7 +118,7 @@ await t.test('a failed follower causes no gap, and catches up when it returns', 
   writes(1100, 3000);
   answer('kv-1', 3000, { leader: true, commitIndex: 150 });
   t.match(history.members[2], { state: 'down', lag: 50 });
-  t.equal(history.incidents(3000)[0]?.gap, undefined);
+  t.strictSame(history.incidents(3000)[0]?.gaps, []);
   answer('kv-3', 3100, { hasLeader: false });
   answer('kv-3', 3200, { commitIndex: 120 });
   t.strictSame(states(), ['leader', 'follower', 'catchingUp']);
@@ -105,7 +135,7 @@ await t.test('without quorum the gap grows, and lost writes are counted after th
   silence('kv-2', 1020);
   for (let atMs = 2000; atMs <= 60_000; atMs += 200) write(atMs, { error: 'no quorum' });
   t.notOk(history.hasQuorum);
-  t.match(history.incidents(60_000), [{ ongoing: true, gap: { fromMs: 1000, toMs: 60_000 } }]);
+  t.match(history.incidents(60_000), [{ ongoing: true, gaps: [{ fromMs: 1000, toMs: 60_000, ongoing: true }] }]);
   t.equal(history.timeline({ fromMs: 1500, toMs: 60_000 }).writes.length, 1, 'failed writes are merged');
   answer('kv-3', 61_000, { leader: true, term: 3 });
   answer('kv-2', 61_100, { term: 3 });

@@ -240,35 +240,54 @@ export class StoreHistory {
 
   #describe({ id, startMs, milestones }: OpenIncident, nowMs: number): Incident {
     const acknowledged = this.#writes.filter((each) => each.acknowledged).map(({ toMs }) => toMs);
-    const since = acknowledged.slice(
-      Math.max(
-        0,
-        acknowledged.findLastIndex((atMs) => atMs <= startMs),
-      ),
-    );
-    const [gap] = since
-      .map((fromMs, i) => ({ fromMs, toMs: since[i + 1] ?? nowMs }))
-      .toSorted((a, b) => b.toMs - b.fromMs - (a.toMs - a.fromMs));
-    // Writes do not depend on a follower, so only the loss of the leader or of the quorum has a gap to show.
-    const blocksWrites = milestones.some(
-      (each) => each.kind === 'elected' || each.kind === 'quorumLost' || (each.kind === 'failed' && each.wasLeader),
-    );
-    const ofGap: Milestone[] = [];
-    if (gap !== undefined && blocksWrites) {
-      ofGap.push({ kind: 'lastWrite', atMs: gap.fromMs });
-      if (since.includes(gap.toMs)) ofGap.push({ kind: 'firstWrite', atMs: gap.toMs });
-    }
-    const fromMs = Math.min(startMs, gap?.fromMs ?? startMs) - LEAD_IN_MS;
+    const inOrder = milestones.toSorted(byTime);
+    const gaps = gapsOf(inOrder, acknowledged, nowMs);
+    const ofGaps = gaps.flatMap(({ fromMs, toMs, ongoing }): Milestone[] => [
+      { kind: 'lastWrite', atMs: fromMs },
+      ...(ongoing ? [] : [{ kind: 'firstWrite', atMs: toMs } as const]),
+    ]);
+    const fromMs = Math.min(startMs, gaps[0]?.fromMs ?? startMs) - LEAD_IN_MS;
     return {
       id,
       startMs,
       ongoing: true,
       timeline: this.timeline({ fromMs, toMs: nowMs }),
-      milestones: [...ofGap, ...milestones].toSorted((a, b) => a.atMs - b.atMs),
-      ...(gap !== undefined && blocksWrites ? { gap } : {}),
+      milestones: [...ofGaps, ...inOrder].toSorted(byTime),
+      gaps,
       durability: this.#durability,
     };
   }
+}
+
+const byTime = (a: Milestone, b: Milestone): number => a.atMs - b.atMs;
+
+/**
+ * Each gap starts at the last write before its failure. It ends with the longest pause that began before the recovery: a write that
+ * was committed just before the failure can be acknowledged after it, and a busy machine has later pauses with other causes.
+ */
+function gapsOf(milestones: readonly Milestone[], acknowledged: readonly number[], nowMs: number): Incident['gaps'] {
+  // Writes do not depend on a follower. A leader can also step down without failing.
+  const failures = milestones.filter(
+    (each) => each.kind === 'quorumLost' || (each.kind === 'failed' && each.wasLeader),
+  );
+  const causes = failures.length > 0 ? failures : milestones.filter(({ kind }) => kind.startsWith('elect')).slice(0, 1);
+  const recoveries = milestones.filter(({ kind }) => kind === 'elected' || kind === 'quorumRestored');
+  const pauses = acknowledged.map((fromMs, i) => ({
+    fromMs,
+    toMs: acknowledged[i + 1] ?? nowMs,
+    ongoing: i === acknowledged.length - 1,
+  }));
+  const gaps: typeof pauses = [];
+  for (const { atMs } of causes) {
+    const fromMs = acknowledged.findLast((each) => each <= atMs);
+    if (fromMs === undefined || fromMs < (gaps.at(-1)?.toMs ?? 0)) continue;
+    const recoveredMs = recoveries.find((each) => each.atMs >= atMs)?.atMs ?? Infinity;
+    const longest = pauses
+      .filter((each) => each.fromMs >= fromMs && each.fromMs <= recoveredMs)
+      .reduce((a, b) => (b.toMs - b.fromMs > a.toMs - a.fromMs ? b : a));
+    gaps.push({ ...longest, fromMs });
+  }
+  return gaps;
 }
 
 function stateOf(
