@@ -88,7 +88,7 @@ async function dashboard(measure: Measure, object: object, fields: readonly obje
   const managedFields = fields.map((fieldsV1, i) => ({ manager: `m${i}`, fieldsV1 }));
   const after = { ...object, metadata: { ...metadata, managedFields } } as Stored;
   await measure('history', () => new PodHistories().observe({ before: undefined, after, atMs: 0 }));
-  await measure('summary', () => summarize(after));
+  await measure('summary', () => summarize(after, () => ({ service: undefined, slices: [] })));
   await measure('YAML', () => encodeYaml(object));
 }
 

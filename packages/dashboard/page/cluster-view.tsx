@@ -120,10 +120,9 @@ interface NodeProps {
 
 function NodeCard({ node, pods, usage, processes }: NodeProps): JSX.Element {
   const { t, select } = usePage();
-  const { uid, name, zone, ready, allocatable } = node;
+  const { uid, name, zone, ready, cordoned, allocatable } = node;
   const chips = useMemo(() => <PodChips pods={pods} />, [pods]);
-  const requested = (field: keyof Amounts): number =>
-    pods.reduce((sum, { state, requests }) => sum + (state === 'completed' ? 0 : requests[field]), 0);
+  const requested = (field: keyof Amounts): number => pods.reduce((sum, { requests }) => sum + requests[field], 0);
   const { milliCpu, memoryBytes } = usage ?? { milliCpu: requested('milliCpu'), memoryBytes: requested('memoryBytes') };
   const suffix = usage === undefined ? ` ${t.requested}` : '';
   return (
@@ -137,6 +136,7 @@ function NodeCard({ node, pods, usage, processes }: NodeProps): JSX.Element {
           {t.pods(pods.length)}
         </small>
         <StateBadge state={ready ? 'running' : 'notReady'} text={ready ? t.nodeReady : t.nodeNotReady} />
+        {cordoned && <StateBadge state="paused" text={t.cordoned} />}
       </div>
       <div class="gauges from-api">
         <Gauge label={t.cpu} share={milliCpu / allocatable.milliCpu} suffix={suffix} amount={`${milliCpu}m`} />

@@ -8,8 +8,26 @@ import { StateIcon } from './state-badge.tsx';
 const NAMED_MAX = 12;
 const SHOWN_MAX = 32;
 
-const lifecycle: readonly PodState[] = ['pending', 'starting', 'ready', 'failing', 'terminating', 'completed'];
-const urgency: readonly PodState[] = ['failing', 'pending', 'starting', 'terminating', 'ready', 'completed'];
+const lifecycle: readonly PodState[] = [
+  'pending',
+  'starting',
+  'ready',
+  'notReady',
+  'failing',
+  'terminating',
+  'completed',
+  'failed',
+];
+const urgency: readonly PodState[] = [
+  'failing',
+  'notReady',
+  'pending',
+  'starting',
+  'terminating',
+  'failed',
+  'ready',
+  'completed',
+];
 
 /** The first `limit` items, and a button that reveals the rest. */
 export function useLimit<T>(items: readonly T[], limit: number): readonly [readonly T[], JSX.Element | undefined] {
@@ -33,8 +51,8 @@ export function PodChips({ pods }: { readonly pods: readonly PodSummary[] }): JS
   const [shown, more] = useLimit(ordered, SHOWN_MAX);
   return (
     <div class="chips">
-      {shown.map(({ uid, namespace, name, state }) => {
-        const label = `${namespace}/${name}: ${t.podStates[state]}`;
+      {shown.map(({ uid, namespace, name, state, readyContainers, status }) => {
+        const label = `${namespace}/${name}: ${t.podStates[state]} (${readyContainers} ${status})`;
         return (
           <button
             type="button"

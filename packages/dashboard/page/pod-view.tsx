@@ -1,7 +1,7 @@
 /** One pod's life as a sequence diagram. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { Actor, PodLife, PodSummary, ProcessView, Stage, Step } from '../src/protocol.ts';
+import type { Actor, Cause, PodLife, PodSummary, ProcessView, Stage, Step } from '../src/protocol.ts';
 import { ActionButton, deletePodAction, DeployButton } from './actions.tsx';
 import { listOf, useFetched, type Cluster } from './cluster.ts';
 import { usePage } from './context.ts';
@@ -19,6 +19,8 @@ const between = (from: number, to: number) => ({
   left: percent((from + 0.5) / LANES),
   width: percent((to - from) / LANES),
 });
+
+const describe = ({ reason, message }: Cause): string => [reason, message].filter(Boolean).join(': ');
 
 function StepRow({ step, zeroMs }: { readonly step: Step; readonly zeroMs: number }): JSX.Element {
   const { t } = usePage();
@@ -121,7 +123,7 @@ function Life({
   readonly cluster: Cluster;
 }): JSX.Element {
   const { t, select } = usePage();
-  const { namespace, name, deleted, fromStart, steps, reached, waiting } = life;
+  const { namespace, name, deleted, fromStart, steps, reached, waiting, failure } = life;
   const found = cluster.objects.get(uid);
   const pod = found?.kind === 'Pod' ? found : undefined;
   const blocker = blockerOf(life, pod, cluster.controlPlane.processes);
@@ -133,6 +135,7 @@ function Life({
         <h2>{name}</h2>
         <small>{namespace}</small>
         {pod !== undefined && <StateBadge state={pod.state} text={t.podStates[pod.state]} />}
+        {pod !== undefined && <code>{`${pod.readyContainers} ${pod.status}`}</code>}
         {!deleted && (
           <div class="actions">
             <button type="button" onClick={() => select({ uid })}>
@@ -157,18 +160,24 @@ function Life({
           })}
         </ol>
       )}
-      <p class="hint">{t.podHint}</p>
-      {!fromStart && <p class="notice">{t.notFromStart}</p>}
-      {sequence}
       {waiting !== undefined && (
         <p class={`notice waiting ${isStuck ? 'failing' : ''}`}>
           <strong>
             {isStuck ? `${t.stoppedAt}. ${t.waitingFor[waiting.stage]}.` : `${t.waitingFor[waiting.stage]}…`}
           </strong>
           {blocker !== undefined && <span>{t.blockedBy(blocker.name, t.processStates[blocker.state])}</span>}
-          {waiting.reason !== undefined && <span>{[waiting.reason, waiting.message].filter(Boolean).join(': ')}</span>}
+          {waiting.reason !== undefined && <span>{describe(waiting)}</span>}
         </p>
       )}
+      {failure !== undefined && (
+        <p class="notice failed">
+          <strong>{t.podFailed}</strong>
+          <span>{describe(failure)}</span>
+        </p>
+      )}
+      <p class="hint">{t.podHint}</p>
+      {!fromStart && <p class="notice">{t.notFromStart}</p>}
+      {sequence}
     </section>
   );
 }

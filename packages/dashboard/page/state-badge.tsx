@@ -20,9 +20,10 @@ const shapes = {
   starting: clock,
   pending: 'M3 8v.01M8 8v.01M13 8v.01',
   paused: 'M5.5 3.5v9M10.5 3.5v9',
-  notReady: alert,
+  notReady: 'M8 2a6 6 0 1 0 .01 0M5.5 8h5',
   failing: alert,
   down: cross,
+  failed: 'M2.5 2.5h11v11h-11zM6 6l4 4M10 6l-4 4',
   terminating: cross,
 } satisfies Record<State, string>;
 

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type {
   EndpointSliceSummary,
+  IngressRoute,
   IngressSummary,
   PodSummary,
   ServiceSummary,
@@ -54,9 +55,13 @@ interface WorkloadProps {
 
 function Workload({ workload, replicaSets, podsOf }: WorkloadProps): JSX.Element {
   const { t } = usePage();
-  const { kind, uid, namespace, desired, ready, revision } = workload;
-  const updated = kind === 'ReplicaSet' ? desired : workload.updated;
-  const isSettled = ready === desired && updated === desired;
+  const { kind, uid, namespace, desired, ready, updated, complete, revision } = workload;
+  const current = replicaSets.find((each) => each.revision === revision) ?? workload;
+  // The controller reports a failure only after the progress deadline, which is ten minutes by default.
+  const failure = complete
+    ? undefined
+    : (podsOf(current.uid).find(({ state }) => state === 'failing')?.status ?? workload.failure);
+  const state = complete ? 'ready' : failure === undefined ? 'catchingUp' : 'failing';
   const shown = replicaSets
     .toSorted((a, b) => b.revision - a.revision)
     .filter((each, i) => i < REVISIONS_SHOWN || each.desired > 0 || podsOf(each.uid).length > 0);
@@ -65,9 +70,10 @@ function Workload({ workload, replicaSets, podsOf }: WorkloadProps): JSX.Element
       <div class="box">
         <div class="box-title">
           <ObjectLink object={workload} />
-          <StateBadge state={isSettled ? 'ready' : 'catchingUp'} text={isSettled ? t.settled : t.converging} />
+          <StateBadge state={state} text={t.rolloutStates[state]} />
         </div>
         <small>{namespace}</small>
+        {failure !== undefined && <p class="notice failing">{failure}</p>}
         <Counts
           counts={[
             [t.desired, desired],
@@ -144,7 +150,7 @@ function Workloads({ objects }: { readonly objects: Objects }): JSX.Element {
 interface Route {
   readonly namespace: string;
   readonly name: string;
-  readonly ingresses: readonly { readonly ingress: IngressSummary; readonly url: string }[];
+  readonly ingresses: readonly (IngressRoute & { readonly ingress: IngressSummary })[];
   readonly service: ServiceSummary | undefined;
   readonly endpoints: EndpointSliceSummary['endpoints'];
 }
@@ -154,12 +160,7 @@ function routesOf(objects: Objects): Route[] {
   const keyOf = ({ namespace, service }: { readonly namespace: string; readonly service: string }): string =>
     `${namespace}/${service}`;
   const paths = listOf(objects, 'Ingress').flatMap((ingress) =>
-    ingress.routes.map(({ host, path, service }) => ({
-      ingress,
-      url: host + path,
-      namespace: ingress.namespace,
-      service,
-    })),
+    ingress.routes.map((route) => ({ ...route, ingress, namespace: ingress.namespace })),
   );
   const ingresses = Map.groupBy(paths, keyOf);
   const slices = Map.groupBy(listOf(objects, 'EndpointSlice'), keyOf);
@@ -175,18 +176,23 @@ function RouteRow({ route, objects }: { readonly route: Route; readonly objects:
   const { t, select } = usePage();
   const { namespace, name, ingresses, service } = route;
   const [endpoints, more] = useLimit(route.endpoints, ENDPOINTS_SHOWN_MAX);
+  const isBroken = ingresses.some(({ ingress, problem }) => problem !== undefined || !ingress.hasAddress);
   return (
     <div class="route" data-route={`${namespace}/${name}`}>
       <div class={`box ${ingresses.length === 0 ? 'absent' : ''}`}>
-        {ingresses.map(({ ingress, url }, i) => (
+        {ingresses.map(({ ingress, host, path, port, problem }, i) => (
           <div key={i}>
             <ObjectLink object={ingress} />
-            <code>{url}</code>
+            <code>{host + path}</code>
+            {ingress.hasAddress && problem !== undefined && (
+              <StateBadge state="failing" text={t.routeProblems[problem](port)} />
+            )}
+            {!ingress.hasAddress && <StateBadge state="notReady" text={t.noAddress} />}
           </div>
         ))}
         {ingresses.length === 0 && <small>{t.noIngress}</small>}
       </div>
-      <span class={`flow ${ingresses.length === 0 ? 'absent' : ''}`} />
+      <span class={`flow ${ingresses.length === 0 ? 'absent' : isBroken ? 'broken' : ''}`} />
       <div class={`box ${service === undefined ? 'down' : ''}`}>
         {service === undefined ? (
           <StateBadge state="failing" text={`${t.noService}: ${name}`} />
@@ -199,11 +205,7 @@ function RouteRow({ route, objects }: { readonly route: Route; readonly objects:
       <div class="chips" role="group" aria-label={t.endpoints}>
         {endpoints.map(({ address, ready, podUid = '' }, i) => {
           const pod = objects.get(podUid);
-          const state = ready
-            ? 'ready'
-            : pod?.kind === 'Pod' && pod.state === 'terminating'
-              ? 'terminating'
-              : 'starting';
+          const state = ready ? 'ready' : pod?.kind === 'Pod' && pod.state !== 'ready' ? pod.state : 'notReady';
           const title = `${pod?.name ?? address}: ${ready ? t.nodeReady : t.nodeNotReady}`;
           return (
             <button

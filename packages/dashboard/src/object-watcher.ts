@@ -5,16 +5,22 @@ import {
   endpointSlices,
   events,
   ingresses,
+  keyOf,
   leases,
+  namespaceOf,
   nodes,
   pods,
   replicaSets,
+  serviceKeyOf,
   services,
   statefulSets,
   type CoreEvent,
+  type EndpointSlice,
+  type Ingress,
   type KubeList,
   type KubeObject,
   type Resource,
+  type Service,
   type Stored,
 } from '@naru/api';
 import {
@@ -26,6 +32,7 @@ import {
   type WatchOptions,
 } from '@naru/client';
 import { silentLogger, type Clock, type Environment } from '@naru/component';
+import { pathsOf, type ServiceLookup } from './model/ingress-routes.ts';
 import type { ObservedWrite } from './model/pod-histories.ts';
 import type { LeaseView } from './protocol.ts';
 
@@ -36,17 +43,7 @@ const REQUEST_TIMEOUT_MS = 5_000;
 /** Caps the informers' backoff, so that the page is current soon after an outage. */
 const RETRY_MS_MAX = 500;
 
-const drawn: readonly Resource[] = [
-  nodes,
-  pods,
-  deployments,
-  replicaSets,
-  statefulSets,
-  daemonSets,
-  services,
-  endpointSlices,
-  ingresses,
-];
+const unindexed: readonly Resource[] = [nodes, pods, deployments, replicaSets, statefulSets, daemonSets];
 
 /** A client that reports whether the latest list or watch of each resource has failed. */
 class MonitoredClient extends RestClient {
@@ -95,6 +92,9 @@ export class ObjectWatcher implements AsyncDisposable {
   readonly #client: MonitoredClient;
   readonly #objects = new Map<string, Stored>();
   readonly #events: SharedInformer<CoreEvent>;
+  readonly #services: SharedInformer<Service>;
+  readonly #slices: SharedInformer<EndpointSlice>;
+  readonly #ingresses: SharedInformer<Ingress>;
   readonly #leases;
   readonly #informers: AsyncDisposable[] = [];
 
@@ -132,7 +132,14 @@ export class ObjectWatcher implements AsyncDisposable {
       });
       return start(informer);
     };
-    for (const resource of drawn) report(new SharedInformer(resource, {}, dependencies));
+    for (const resource of unindexed) report(new SharedInformer(resource, {}, dependencies));
+    this.#services = report(new SharedInformer(services, {}, dependencies));
+    const ofSlices = { service: (slice: EndpointSlice) => [serviceKeyOf(slice)] };
+    this.#slices = report(new SharedInformer(endpointSlices, { indexers: ofSlices }, dependencies));
+    const ofIngresses = {
+      service: (ingress: Ingress) => pathsOf(ingress).map(({ service }) => `${namespaceOf(ingress)}/${service}`),
+    };
+    this.#ingresses = report(new SharedInformer(ingresses, { indexers: ofIngresses }, dependencies));
     const indexers = {
       object: ({ involvedObject: { uid, kind, name } }: CoreEvent) => [kind === 'Node' ? `Node/${name}` : (uid ?? '')],
     };
@@ -162,6 +169,18 @@ export class ObjectWatcher implements AsyncDisposable {
 
   get(uid: string): Stored | undefined {
     return this.#objects.get(uid);
+  }
+
+  readonly findService: ServiceLookup = (namespace, name) => ({
+    service: this.#services.get(namespace, name),
+    slices: this.#slices.byIndex('service', `${namespace}/${name}`),
+  });
+
+  /** The Ingresses whose routes depend on a Service or an EndpointSlice. */
+  ingressesUsing(object: Stored | undefined): readonly Stored<Ingress>[] {
+    if (object?.kind === 'Service') return this.#ingresses.byIndex('service', keyOf(object));
+    if (object?.kind !== 'EndpointSlice') return [];
+    return this.#ingresses.byIndex('service', serviceKeyOf(object as Stored<EndpointSlice>));
   }
 
   /** The kubelet refers to its Node by name. */

@@ -108,7 +108,15 @@ export interface Amounts {
   readonly memoryBytes: number;
 }
 
-export type PodState = 'pending' | 'starting' | 'ready' | 'failing' | 'terminating' | 'completed';
+export type PodState =
+  | 'pending'
+  | 'starting'
+  | 'ready'
+  | 'notReady'
+  | 'failing'
+  | 'terminating'
+  | 'completed'
+  | 'failed';
 
 interface Identity {
   readonly uid: string;
@@ -122,13 +130,18 @@ interface Identity {
 export interface PodSummary extends Identity {
   readonly kind: 'Pod';
   readonly state: PodState;
+  /** The READY and STATUS columns of `kubectl get pods`. */
+  readonly readyContainers: string;
+  readonly status: string;
   readonly node: string;
+  /** Zero once the pod has finished, since it then takes nothing from its node. */
   readonly requests: Amounts;
 }
 
 export interface NodeSummary extends Identity {
   readonly kind: 'Node';
   readonly ready: boolean;
+  readonly cordoned: boolean;
   readonly zone: string;
   readonly allocatable: Amounts;
 }
@@ -138,6 +151,10 @@ export interface WorkloadSummary extends Identity {
   readonly desired: number;
   readonly ready: number;
   readonly updated: number;
+  /** Whether the rollout is complete. */
+  readonly complete: boolean;
+  /** The reason of a condition that reports a failure, such as `ProgressDeadlineExceeded`. */
+  readonly failure?: string;
   /** The Deployment revision; 0 for objects that have none. */
   readonly revision: number;
   readonly images: readonly string[];
@@ -157,7 +174,20 @@ export interface EndpointSliceSummary extends Identity {
 
 export interface IngressSummary extends Identity {
   readonly kind: 'Ingress';
-  readonly routes: readonly { readonly host: string; readonly path: string; readonly service: string }[];
+  /** Whether a controller has published an address for it. */
+  readonly hasAddress: boolean;
+  readonly routes: readonly IngressRoute[];
+}
+
+export type RouteProblem = 'noService' | 'noPort' | 'noEndpoints';
+
+export interface IngressRoute {
+  readonly host: string;
+  readonly path: string;
+  readonly service: string;
+  readonly port: number | string;
+  /** Why the ingress answers 503. */
+  readonly problem?: RouteProblem;
 }
 
 export type Summary =
@@ -253,6 +283,11 @@ export interface Step {
 
 export type Stage = 'created' | 'bound' | 'started' | 'ready' | 'endpoints';
 
+export interface Cause {
+  readonly reason?: string;
+  readonly message?: string;
+}
+
 /** The response to `GET /api/pods/UID/life`. */
 export interface PodLife {
   readonly namespace: string;
@@ -263,7 +298,9 @@ export interface PodLife {
   readonly steps: readonly Step[];
   readonly reached: readonly Stage[];
   /** The stage that the pod has yet to reach, with the cause if one is reported. */
-  readonly waiting?: { readonly stage: Stage; readonly reason?: string; readonly message?: string };
+  readonly waiting?: Cause & { readonly stage: Stage };
+  /** Set if the pod has failed and will not run again. */
+  readonly failure?: Cause;
 }
 
 /** The response to `GET /api/objects/UID`. */

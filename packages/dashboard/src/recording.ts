@@ -166,6 +166,8 @@ export class Recording implements AsyncDisposable {
     const object = (write.after ?? write.before) as Stored;
     this.#version++;
     if (object.kind !== 'Event') this.#dirty.add(object.metadata.uid);
+    for (const each of [write.before, write.after])
+      for (const { metadata } of this.#watcher.ingressesUsing(each)) this.#dirty.add(metadata.uid);
     if (!isInitial) this.#guard(object, () => this.#pods.observe(write));
   }
 
@@ -185,7 +187,8 @@ export class Recording implements AsyncDisposable {
     const removed: string[] = [];
     for (const uid of this.#dirty) {
       const object = this.#watcher.get(uid);
-      const summary = object === undefined ? undefined : this.#guard(object, () => summarize(object));
+      const summary =
+        object === undefined ? undefined : this.#guard(object, () => summarize(object, this.#watcher.findService));
       if (summary === undefined) {
         if (this.#summaries.delete(uid)) removed.push(uid);
       } else if (JSON.stringify(summary) !== JSON.stringify(this.#summaries.get(uid))) {

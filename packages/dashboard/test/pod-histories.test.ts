@@ -102,6 +102,16 @@ await t.test('a pod from before the watch has only its Events, and says where it
   t.strictSame(lifeOf('a', [event, probe])?.waiting, { stage: 'ready', reason: 'Unhealthy', message: 'probe failed' });
 });
 
+await t.test('a failed pod waits for nothing, and has the cause of its failure', async (t) => {
+  const { write, lifeOf } = observedStore();
+  const containerStatuses = [{ name: 'app', state: { terminated: { reason: 'Error', exitCode: 3 } } }];
+  write('Pod', 'a', { spec: { nodeName: 'n' }, status: { phase: 'Failed', containerStatuses } });
+  t.equal(lifeOf('a')?.waiting, undefined);
+  t.strictSame(lifeOf('a')?.failure, { reason: 'Error', message: 'container app exited with code 3' });
+  write('Pod', 'a', { status: { reason: 'Evicted', message: 'low on memory' } });
+  t.strictSame(lifeOf('a')?.failure, { reason: 'Evicted', message: 'low on memory' });
+});
+
 await t.test('histories are bounded for each pod and in all', async (t) => {
   const { histories, write, lifeOf } = observedStore();
   for (let i = 0; i < 500; i++) write('Pod', 'busy', { status: { message: String(i) } });

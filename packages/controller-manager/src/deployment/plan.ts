@@ -3,6 +3,7 @@ import {
   deployments,
   derivedName,
   findCondition,
+  isDeploymentComplete,
   newControllerRef,
   semanticDeepEqual,
   type Deployment,
@@ -14,7 +15,6 @@ import {
   calculateStatus,
   deadlineRequeueMs,
   hasProgressDeadline,
-  isComplete,
   newCondition,
   reasons,
   rolloutStatus,
@@ -170,7 +170,8 @@ class Planner {
 
   #rolling(): void {
     if (this.#new === undefined) this.#createNew();
-    if (!this.#reconcileNew() && !this.#reconcileOld() && isComplete(this.#deployment, this.#status)) this.#cleanUp();
+    if (!this.#reconcileNew() && !this.#reconcileOld() && isDeploymentComplete(this.#deployment, this.#status))
+      this.#cleanUp();
     this.#syncRollout();
   }
 
@@ -180,7 +181,7 @@ class Planner {
     if (active.length === 0 && !this.#oldPodsRunning()) {
       if (this.#new === undefined) this.#createNew();
       this.#reconcileNew();
-      if (isComplete(this.#deployment, this.#status)) this.#cleanUp();
+      if (isDeploymentComplete(this.#deployment, this.#status)) this.#cleanUp();
     }
     this.#syncRollout();
   }

@@ -1,6 +1,13 @@
 /** How far a pod has come, from its current status. */
-import { findCondition, isBeingDeleted, isConditionTrue, type Pod } from '@naru/api';
-import type { PodLife, PodState, Stage } from '../protocol.ts';
+import {
+  findCondition,
+  isBeingDeleted,
+  isConditionTrue,
+  isTerminalPhase,
+  summarizePodStatus,
+  type Pod,
+} from '@naru/api';
+import type { Cause, PodLife, PodState, Stage } from '../protocol.ts';
 import { shorten } from './object-diff.ts';
 
 const MESSAGE_LENGTH_MAX = 1024;
@@ -8,10 +15,9 @@ const MESSAGE_LENGTH_MAX = 1024;
 /** Waiting reasons that are part of every normal start. */
 const transientReasons: ReadonlySet<string> = new Set(['ContainerCreating', 'PodInitializing']);
 
-interface Cause {
-  readonly reason?: string | undefined;
-  readonly message?: string | undefined;
-}
+/** The STATUS of a pod that is on its way to running. */
+const isStarting = (status: string): boolean =>
+  ['', 'Pending', 'SchedulingGated'].includes(status) || transientReasons.has(status) || /^Init:\d/u.test(status);
 
 export const isReady = (pod: Pod): boolean => isConditionTrue(pod.status?.conditions, 'Ready');
 export const isBound = (pod: Pod): boolean => (pod.spec?.nodeName ?? '') !== '';
@@ -26,28 +32,38 @@ export function failureOf(pod: Pod): Cause | undefined {
   const { status } = pod;
   const scheduled = findCondition(status?.conditions, 'PodScheduled');
   if (!isBound(pod)) return scheduled?.status === 'False' ? scheduled : undefined;
+  // An eviction is the cause of its containers' exit codes.
+  if (status?.phase === 'Failed' && status.reason !== undefined) return status;
   for (const { name, state } of [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])]) {
     const { waiting, terminated } = state ?? {};
     if (waiting?.reason !== undefined && !transientReasons.has(waiting.reason)) return waiting;
     if (terminated !== undefined && terminated.exitCode !== 0)
-      return { reason: terminated.reason, message: `container ${name} exited with code ${terminated.exitCode}` };
+      return { ...terminated, message: `container ${name} exited with code ${terminated.exitCode}` };
   }
-  return status?.phase === 'Failed' ? status : undefined;
+  return undefined;
 }
 
+/** Classifies the pod's STATUS. The Ready condition outranks the containers' readiness, which a dead kubelet does not update. */
 export function podStateOf(pod: Pod): PodState {
+  const { phase } = pod.status ?? {};
   if (isBeingDeleted(pod)) return 'terminating';
-  if (pod.status?.phase === 'Succeeded') return 'completed';
+  if (isTerminalPhase(phase)) return phase === 'Succeeded' ? 'completed' : 'failed';
   if (isReady(pod)) return 'ready';
-  if (failureOf(pod) !== undefined) return 'failing';
-  return isBound(pod) ? 'starting' : 'pending';
+  const { reason } = summarizePodStatus(pod);
+  if (isStarting(reason)) return isBound(pod) ? 'starting' : 'pending';
+  return ['Running', 'NotReady', 'Completed'].includes(reason) ? 'notReady' : 'failing';
 }
+
+const shortened = ({ reason, message }: Cause = {}): Cause => ({
+  ...(reason === undefined ? {} : { reason: shorten(reason) }),
+  ...(message === undefined ? {} : { message: shorten(message, MESSAGE_LENGTH_MAX) }),
+});
 
 /** `lastWarning` explains a wait that the status does not, such as a failing probe or volume mount. */
 export function progressOf(
   pod: Pod,
   { isEndpoint, lastWarning }: { readonly isEndpoint: boolean; readonly lastWarning: Cause | undefined },
-): Pick<PodLife, 'reached' | 'waiting'> {
+): Pick<PodLife, 'reached' | 'waiting' | 'failure'> {
   const stages: readonly (readonly [Stage, boolean])[] = [
     ['created', true],
     ['bound', isBound(pod)],
@@ -57,18 +73,12 @@ export function progressOf(
   ];
   const reached = stages.filter(([, done]) => done).map(([stage]) => stage);
   const [stage] = stages.find(([, done]) => !done) ?? [];
+  const state = podStateOf(pod);
+  if (state === 'failed') return { reached, failure: shortened(failureOf(pod)) };
   // A pod that no Service selects never becomes an endpoint.
-  if (stage === undefined || stage === 'endpoints' || ['terminating', 'completed'].includes(podStateOf(pod)))
+  if (stage === undefined || stage === 'endpoints' || state === 'terminating' || state === 'completed')
     return { reached };
   // A scheduling failure does not explain a wait on the node.
   const warning = isBound(pod) && lastWarning?.reason === 'FailedScheduling' ? undefined : lastWarning;
-  const { reason, message } = failureOf(pod) ?? warning ?? {};
-  return {
-    reached,
-    waiting: {
-      stage,
-      ...(reason === undefined ? {} : { reason: shorten(reason) }),
-      ...(message === undefined ? {} : { message: shorten(message, MESSAGE_LENGTH_MAX) }),
-    },
-  };
+  return { reached, waiting: { stage, ...shortened(failureOf(pod) ?? warning) } };
 }

@@ -4,12 +4,13 @@ import {
   amountsOf,
   controllerOf,
   isConditionTrue,
+  isTerminalPhase,
   namespaceOf,
   podRequests,
+  summarizePodStatus,
   wellKnownAnnotations,
   wellKnownLabels,
   type Amounts as Quantities,
-  type DaemonSet,
   type Deployment,
   type EndpointSlice,
   type Ingress,
@@ -20,8 +21,11 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import type { Amounts, EndpointSliceSummary, Summary, WorkloadSummary } from '../protocol.ts';
+import type { Amounts, EndpointSliceSummary, Summary } from '../protocol.ts';
+import { routesOf, type ServiceLookup } from './ingress-routes.ts';
+import { shorten } from './object-diff.ts';
 import { podStateOf } from './pod-progress.ts';
+import { rolloutOf } from './rollout.ts';
 
 export const revisionOf = ({ metadata }: KubeObject): number =>
   Number(metadata.annotations?.[wellKnownAnnotations.deploymentRevision]) || 0;
@@ -40,19 +44,6 @@ export function endpointsOf({ endpoints }: EndpointSlice): EndpointSliceSummary[
   }));
 }
 
-function replicasOf(object: KubeObject): Pick<WorkloadSummary, 'desired' | 'ready' | 'updated'> {
-  if (object.kind === 'DaemonSet') {
-    const {
-      desiredNumberScheduled = 0,
-      numberReady = 0,
-      updatedNumberScheduled = 0,
-    } = (object as DaemonSet).status ?? {};
-    return { desired: desiredNumberScheduled, ready: numberReady, updated: updatedNumberScheduled };
-  }
-  const { spec, status } = object as Deployment;
-  return { desired: spec?.replicas ?? 1, ready: status?.readyReplicas ?? 0, updated: status?.updatedReplicas ?? 0 };
-}
-
 /** Clients reach a headless Service by its DNS name, and at the ports of its pods. */
 function accessOf({ metadata, spec }: Service): { readonly type: string; readonly addresses: readonly string[] } {
   const { type = 'ClusterIP', clusterIP = '', externalName, ports = [] } = spec ?? {};
@@ -65,16 +56,8 @@ function accessOf({ metadata, spec }: Service): { readonly type: string; readonl
   return { type: isHeadless ? 'Headless' : type, addresses: ports.length === 0 ? [host] : [...new Set(addresses)] };
 }
 
-function routesOf({ spec }: Ingress) {
-  const paths = (spec?.rules ?? []).flatMap(({ host = '*', http }) =>
-    (http?.paths ?? []).map(({ path = '/', backend }) => ({ host, path, service: backend.service?.name ?? '' })),
-  );
-  const fallback = spec?.defaultBackend?.service?.name;
-  return fallback === undefined ? paths : [...paths, { host: '*', path: '/', service: fallback }];
-}
-
 /** Undefined for a kind that the page does not draw. */
-export function summarize(object: Stored): Summary | undefined {
+export function summarize(object: Stored, lookup: ServiceLookup): Summary | undefined {
   const { kind, metadata } = object;
   const owner = controllerOf(object)?.uid;
   const identity = {
@@ -87,21 +70,30 @@ export function summarize(object: Stored): Summary | undefined {
   switch (kind) {
     case 'Pod': {
       const pod = object as Pod;
-      const requests = cpuAndMemory(podRequests(pod.spec));
-      return { ...identity, kind, state: podStateOf(pod), node: pod.spec?.nodeName ?? '', requests };
+      const { ready, total, reason } = summarizePodStatus(pod);
+      return {
+        ...identity,
+        kind,
+        state: podStateOf(pod),
+        readyContainers: `${ready}/${total}`,
+        status: shorten(reason),
+        node: pod.spec?.nodeName ?? '',
+        requests: cpuAndMemory(podRequests(isTerminalPhase(pod.status?.phase) ? undefined : pod.spec)),
+      };
     }
     case 'Node': {
-      const { status } = object as Node;
+      const { spec, status } = object as Node;
       const ready = isConditionTrue(status?.conditions, 'Ready');
       const zone = metadata.labels?.[wellKnownLabels.zone] ?? '';
-      return { ...identity, kind, ready, zone, allocatable: amountsOfList(status?.allocatable) };
+      const cordoned = spec?.unschedulable === true;
+      return { ...identity, kind, ready, cordoned, zone, allocatable: amountsOfList(status?.allocatable) };
     }
     case 'Deployment':
     case 'ReplicaSet':
     case 'StatefulSet':
     case 'DaemonSet': {
       const images = allContainers((object as Deployment).spec?.template.spec).map(({ image = '' }) => image);
-      return { ...identity, kind, ...replicasOf(object), revision: revisionOf(object), images };
+      return { ...identity, kind, ...rolloutOf(object), revision: revisionOf(object), images };
     }
     case 'Service':
       return { ...identity, kind, ...accessOf(object) };
@@ -109,8 +101,10 @@ export function summarize(object: Stored): Summary | undefined {
       const service = metadata.labels?.[wellKnownLabels.serviceName] ?? '';
       return { ...identity, kind, service, endpoints: endpointsOf(object as EndpointSlice) };
     }
-    case 'Ingress':
-      return { ...identity, kind, routes: routesOf(object) };
+    case 'Ingress': {
+      const hasAddress = ((object as Ingress).status?.loadBalancer?.ingress ?? []).length > 0;
+      return { ...identity, kind, hasAddress, routes: routesOf(object, lookup) };
+    }
     default:
       return undefined;
   }

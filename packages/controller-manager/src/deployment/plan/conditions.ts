@@ -1,5 +1,5 @@
 /** Deployment conditions. The reasons are upstream's, because `kubectl rollout status` reads them. */
-import { findCondition, parseTime, type Deployment, type ReplicaSet } from '@naru/api';
+import { findCondition, isDeploymentComplete, parseTime, type Deployment, type ReplicaSet } from '@naru/api';
 import { withoutZeros } from '../../without-zeros.ts';
 import { maxUnavailableOf, replicasOf, totalOf, totalSize } from './fenceposts.ts';
 
@@ -91,17 +91,6 @@ export function calculateStatus(
   };
 }
 
-/** Whether the rollout is complete: all replicas are updated and available, and no old ones remain. */
-export function isComplete(deployment: Deployment, status: DeploymentStatus): boolean {
-  const replicas = replicasOf(deployment);
-  return (
-    (status.updatedReplicas ?? 0) === replicas &&
-    (status.replicas ?? 0) === replicas &&
-    (status.availableReplicas ?? 0) === replicas &&
-    (status.observedGeneration ?? 0) >= (deployment.metadata.generation ?? 0)
-  );
-}
-
 function isProgressing(old: DeploymentStatus, next: DeploymentStatus): boolean {
   const outdated = ({ replicas = 0, updatedReplicas = 0 }: DeploymentStatus): number => replicas - updatedReplicas;
   return (
@@ -145,7 +134,7 @@ export function rolloutStatus(
     (status.replicas ?? 0) === (status.updatedReplicas ?? 0) && current?.reason === reasons.newReplicaSetAvailable;
   if (!hasProgressDeadline(deployment)) conditions = withoutCondition(conditions, 'Progressing');
   else if (!wasComplete) {
-    if (isComplete(deployment, status)) {
+    if (isDeploymentComplete(deployment, status)) {
       const message = `${subject} has successfully progressed.`;
       conditions = withCondition(
         conditions,
@@ -194,7 +183,7 @@ function replicaFailure(
 export function deadlineRequeueMs(deployment: Deployment, status: DeploymentStatus, nowMs: number): number | undefined {
   const current = findCondition(status.conditions, 'Progressing');
   if (!hasProgressDeadline(deployment) || current === undefined) return undefined;
-  if (isComplete(deployment, status) || current.reason === reasons.timedOut) return undefined;
+  if (isDeploymentComplete(deployment, status) || current.reason === reasons.timedOut) return undefined;
   if (current.reason === reasons.newReplicaSetAvailable) return undefined;
   const deadlineMs = (deployment.spec?.progressDeadlineSeconds ?? 0) * 1000;
   const leftMs = lastUpdateMs(current) + deadlineMs - nowMs;
