@@ -23,6 +23,8 @@ export const wellKnownLabels = {
 /** See also `volumeAnnotations`. */
 export const wellKnownAnnotations = {
   lastApplied: 'kubectl.kubernetes.io/last-applied-configuration',
+  /** On a pod: the container for `kubectl logs` and `kubectl exec` without `--container`. */
+  defaultContainer: 'kubectl.kubernetes.io/default-container',
   /** On Endpoints that serve as a legacy leader election lock. */
   leader: 'control-plane.alpha.kubernetes.io/leader',
   /** On Endpoints and EndpointSlices: the time of the change that caused the last write, for measuring latency. */

@@ -1,7 +1,7 @@
 /** The side panel: an object's YAML, events and logs, or the actions on a process. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ControlPlaneView, ObjectDetails, ProcessAction } from '../src/protocol.ts';
+import type { ControlPlaneView, LogTail, ObjectDetails, PodSummary, ProcessAction } from '../src/protocol.ts';
 import { ActionButton, Command, deletePodAction, processAction } from './actions.tsx';
 import { useFetched, type Cluster } from './cluster.ts';
 import { usePage, type Selection } from './context.ts';
@@ -72,18 +72,18 @@ function ProcessPanel({ name, view }: { readonly name: string; readonly view: Co
 }
 
 function Log({
-  uid,
+  pod: { uid, namespace, name },
   containers,
   nowMs,
 }: {
-  readonly uid: string;
+  readonly pod: PodSummary;
   readonly containers: readonly string[];
   readonly nowMs: number;
 }): JSX.Element {
   const { t } = usePage();
   const [container = containers[0], setContainer] = useState<string>();
   const path = container === undefined ? undefined : `pods/${uid}/log?container=${container}`;
-  const { value, error } = useFetched<{ readonly text: string }>(path, Math.floor(nowMs / LOG_REFRESH_MS));
+  const { value, error } = useFetched<LogTail>(path, Math.floor(nowMs / LOG_REFRESH_MS));
   return (
     <>
       {containers.length > 1 && (
@@ -98,7 +98,14 @@ function Log({
         </select>
       )}
       {error !== undefined && <p class="notice failing">{error}</p>}
-      {value !== undefined && <pre tabIndex={0}>{value.text === '' ? t.noLog : value.text}</pre>}
+      <p class="hint">{t.logHint}</p>
+      <Command command={`kubectl -n ${namespace} logs ${name} -c ${container}`} />
+      {value?.isCut === true && <p class="notice">{t.logCut}</p>}
+      {value !== undefined && (
+        <pre class="log" tabIndex={0}>
+          {value.text === '' ? t.noLog : value.text}
+        </pre>
+      )}
     </>
   );
 }
@@ -154,8 +161,8 @@ function ObjectPanel({ uid, cluster }: { readonly uid: string; readonly cluster:
       </div>
       {details !== undefined && tab === 'yaml' && <pre tabIndex={0}>{details.yaml}</pre>}
       {details !== undefined && tab === 'events' && <Events events={details.events} />}
-      {details !== undefined && tab === 'logs' && (
-        <Log uid={uid} containers={details.containers} nowMs={cluster.controlPlane.nowMs} />
+      {details !== undefined && tab === 'logs' && object?.kind === 'Pod' && (
+        <Log pod={object} containers={details.containers} nowMs={cluster.controlPlane.nowMs} />
       )}
     </Panel>
   );

@@ -242,6 +242,8 @@ export const en = {
   tabs: { yaml: 'YAML', events: 'Events', logs: 'Logs' },
   noEvents: 'No events.',
   noLog: 'The log is empty.',
+  logHint: 'At most the last 200 lines are shown, and fewer if they are long. For the whole log, run:',
+  logCut: 'The last line is too long, so only its start is shown.',
   container: 'Container',
   gone: 'This object has been deleted.',
   showLife: "Show this pod's life",

@@ -212,6 +212,8 @@ export const ko: Messages = {
   tabs: { yaml: 'YAML', events: '이벤트', logs: '로그' },
   noEvents: '이벤트가 없습니다.',
   noLog: '로그가 비어 있습니다.',
+  logHint: '마지막 200줄까지 표시하며, 줄이 길면 더 적게 표시합니다. 전체 로그를 보려면 다음 명령을 실행하세요.',
+  logCut: '마지막 줄이 너무 길어 앞부분만 표시합니다.',
   container: '컨테이너',
   gone: '삭제된 오브젝트입니다.',
   showLife: '이 파드의 생애 보기',

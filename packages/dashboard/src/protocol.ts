@@ -313,5 +313,13 @@ export interface ObjectDetails {
     readonly message: string;
     readonly count: number;
   }[];
+  /** A pod's containers, with the default one first. */
   readonly containers: readonly string[];
+}
+
+/** The response to `GET /api/pods/UID/log`. */
+export interface LogTail {
+  readonly text: string;
+  /** Whether the last line alone exceeds the size limit, so that only its start is included. */
+  readonly isCut: boolean;
 }

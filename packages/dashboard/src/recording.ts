@@ -1,5 +1,5 @@
 /** Everything that the dashboard observes. A recording exists only while a page is open. */
-import { allContainers, getOrInsert, namespaceOf, type Pod, type ResourceList, type Stored } from '@naru/api';
+import { getOrInsert, namespaceOf, type ResourceList, type Stored } from '@naru/api';
 import type { Client, RestClientOptions } from '@naru/client';
 import type { Environment } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
@@ -8,6 +8,7 @@ import { eventTimeMs, PodHistories, type ObservedWrite } from './model/pod-histo
 import { RECENT_MS, StoreHistory } from './model/store-history.ts';
 import { amountsOfList, summarize } from './model/summaries.ts';
 import { ObjectWatcher } from './object-watcher.ts';
+import { containersOf } from './pod-log.ts';
 import type { ControlPlaneView, Incident, ObjectDetails, PodLife, ProcessView, Summary, Update } from './protocol.ts';
 
 const UPDATE_INTERVAL_MS = 200;
@@ -122,7 +123,7 @@ export class Recording implements AsyncDisposable {
     return {
       yaml,
       events: events.toSorted((a, b) => a.atMs - b.atMs).slice(-EVENTS_SHOWN_MAX),
-      containers: object.kind === 'Pod' ? allContainers((object as Pod).spec).map(({ name }) => name) : [],
+      containers: object.kind === 'Pod' ? containersOf(object) : [],
     };
   }
 

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { isStatusError, namespaceOf, newStatusError, pathOf, pods, type Stored } from '@naru/api';
+import { isStatusError, newStatusError, type Stored } from '@naru/api';
 import { RestClient, type RestClientOptions } from '@naru/client';
 import { UsageError, withoutSchemas, type Environment, type HostPort } from '@naru/component';
 import { validate, type NamedSchema, type ValueOf } from '@naru/component/configuration';
@@ -13,14 +13,13 @@ import { Audience, PAGES_MAX } from './audience.ts';
 import type { ControlPlane } from './control-plane.ts';
 import { example } from './example-names.ts';
 import { FIELD_MANAGER, runExampleAction, type ExampleOptions } from './example.ts';
+import { readLogTail } from './pod-log.ts';
 import type { ExampleAction } from './protocol.ts';
 import type { Recording } from './recording.ts';
 import * as schemas from './route-schema.ts';
 
 const BODY_BYTES_MAX = 1024;
 const ACTION_TIMEOUT_MS = 15_000;
-const LOG_LINES_MAX = 200;
-const LOG_BYTES_MAX = 256 * 1024;
 
 /** The page's files, by route. */
 const pageFiles = {
@@ -106,9 +105,7 @@ function addReadRoutes(api: FastifyInstance, audience: Audience, client: RestCli
     async ({ params, query: { container } }) => {
       const [, pod] = find(params.uid);
       if (pod.kind !== 'Pod') throw notFound();
-      const path = pathOf(pods, { namespace: namespaceOf(pod), name: pod.metadata.name, subresource: 'log' });
-      const query = `container=${container}&tailLines=${LOG_LINES_MAX}&limitBytes=${LOG_BYTES_MAX}`;
-      return { text: await client.raw('GET', `${path}?${query}`) };
+      return await readLogTail(client, pod, container);
     },
   );
 }

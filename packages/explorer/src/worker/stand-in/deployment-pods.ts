@@ -13,6 +13,7 @@ import {
   replicaSets,
   selectorFromSet,
   services,
+  wellKnownAnnotations,
   wellKnownLabels,
   type Container,
   type Deployment,
@@ -29,12 +30,13 @@ import { callingResources, clientConfigsOf } from '../client-configs.ts';
 
 const HTTPS_PORT = 443;
 const VALID_IMAGE = 'naru.dev/stand-in';
-const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 /** @throws ClusterError */
 export function containerOf({ metadata, spec }: Pod, name: string | undefined): Container {
   const all = spec?.containers ?? [];
-  const wanted = name ?? (all.length === 1 ? all[0]?.name : (metadata.annotations?.[DEFAULT_CONTAINER] ?? 'manager'));
+  const wanted =
+    name ??
+    (all.length === 1 ? all[0]?.name : (metadata.annotations?.[wellKnownAnnotations.defaultContainer] ?? 'manager'));
   const found = all.find((each) => each.name === wanted);
   if (found !== undefined) return found;
   const names = all.map((each) => each.name).join(', ');
