@@ -121,7 +121,7 @@ async function rollOut(t: Test, page: Page): Promise<void> {
     );
   t.equal(await act(page, 'Roll out'), 'kubectl -n naru-demo set image deployment/hello hello=naru.dev/hello:2');
   await serves(2, 2);
-  t.equal(await act(page, 'Roll back'), 'kubectl -n naru-demo rollout undo deployment/hello');
+  t.equal(await act(page, 'Roll back'), 'kubectl -n naru-demo rollout undo deployment/hello --to-revision=1');
   await serves(3, 1);
   const pod = workload.locator('[data-revision="3"] .chip.ready');
   const before = await pod.getAttribute('title');

@@ -27,9 +27,11 @@ interface ButtonProps {
   readonly label: string;
   readonly action: Action | undefined;
   readonly tone?: 'primary' | 'danger' | undefined;
+  /** Whether each click of a double click counts. */
+  readonly repeats?: boolean;
 }
 
-export function ActionButton({ label, action, tone }: ButtonProps): JSX.Element {
+export function ActionButton({ label, action, tone, repeats = false }: ButtonProps): JSX.Element {
   const { run } = usePage();
   return (
     <button
@@ -37,7 +39,7 @@ export function ActionButton({ label, action, tone }: ButtonProps): JSX.Element 
       class={tone ?? ''}
       title={action?.command ?? ''}
       disabled={action === undefined}
-      onClick={() => action !== undefined && run(action)}
+      onClick={({ detail: clicks }) => action !== undefined && (repeats || clicks <= 1) && run(action)}
     >
       {label}
     </button>
@@ -113,14 +115,23 @@ export function ExampleActions({ objects, example }: Pick<Cluster, 'objects' | '
           body: { replicas },
         };
   const image = images[(images.indexOf(deployment.images[0] ?? '') + 1) % images.length] ?? '';
-  const rollOut = { command: `${kubectl} set image deployment/${name} ${container}=${image}`, path: 'example/rollOut' };
-  const rollBack = { command: `${kubectl} rollout undo deployment/${name}`, path: 'example/rollBack' };
+  const rollOut = {
+    command: `${kubectl} set image deployment/${name} ${container}=${image}`,
+    path: 'example/rollOut',
+    body: { image },
+  };
+  const revision = deployment.revision - 1;
+  const rollBack = {
+    command: `${kubectl} rollout undo deployment/${name} --to-revision=${revision}`,
+    path: 'example/rollBack',
+    body: { revision },
+  };
   return (
     <div class="actions">
-      <ActionButton label={t.scaleDown} action={scale(deployment.desired - 1)} />
-      <ActionButton label={t.scaleUp} action={scale(deployment.desired + 1)} />
+      <ActionButton label={t.scaleDown} action={scale(deployment.desired - 1)} repeats />
+      <ActionButton label={t.scaleUp} action={scale(deployment.desired + 1)} repeats />
       <ActionButton label={t.rollOut} action={rollOut} tone="primary" />
-      <ActionButton label={t.rollBack} action={deployment.revision > 1 ? rollBack : undefined} />
+      <ActionButton label={t.rollBack} action={revision > 0 ? rollBack : undefined} />
       <a href={url} target="_blank" rel="noreferrer">
         {t.open} {new URL(url).host}
       </a>

@@ -1,4 +1,4 @@
-/** The actions on the built-in example. The page chooses an action; manifests and images come only from here. */
+/** The actions on the built-in example. The page chooses an action, and supplies no manifest or image of its own. */
 import { readFile } from 'node:fs/promises';
 import {
   deployments,
@@ -52,22 +52,18 @@ async function deploy({ client, manifest }: ExampleOptions): Promise<void> {
       });
 }
 
-async function rollOut(client: Client): Promise<void> {
-  const current = (await client.get(deployments, name, { namespace })).spec?.template.spec?.containers[0]?.image;
-  const { images, container } = example;
-  const image = images[(images.findIndex((each) => each === current) + 1) % images.length];
-  const patch = { spec: { template: { spec: { containers: [{ name: container, image }] } } } };
+async function rollOut(client: Client, image: string): Promise<void> {
+  const patch = { spec: { template: { spec: { containers: [{ name: example.container, image }] } } } };
   await client.patch(deployments, name, 'strategic', patch, { namespace });
 }
 
-/** Restores the previous revision's template, as `kubectl rollout undo` does. */
-async function rollBack(client: Client): Promise<void> {
+/** Restores a revision's template, as `kubectl rollout undo` does. */
+async function rollBack(client: Client, revision: number): Promise<void> {
   const deployment = await client.get(deployments, name, { namespace });
-  const [, previous] = (await client.list(replicaSets, { namespace })).items
-    .filter((each) => isControlledBy(each, deployment))
-    .toSorted((a, b) => revisionOf(b) - revisionOf(a));
-  const template = previous?.spec?.template;
-  if (template === undefined) throw newBadRequest(`no rollout history found for deployment "${name}"`);
+  const { items } = await client.list(replicaSets, { namespace });
+  const template = items.find((each) => isControlledBy(each, deployment) && revisionOf(each) === revision)?.spec
+    ?.template;
+  if (template === undefined) throw newBadRequest(`unable to find specified revision ${revision} in history`);
   const { 'pod-template-hash': _hash, ...labels } = template.metadata?.labels ?? {};
   const value = { ...template, metadata: { ...template.metadata, labels } };
   await client.patch(deployments, name, 'json', [{ op: 'replace', path: '/spec/template', value }], { namespace });
@@ -81,9 +77,9 @@ async function perform(request: ExampleAction, options: ExampleOptions): Promise
     case 'scale':
       return await client.patch(deployments, name, 'merge', { spec: { replicas: request.replicas } }, { namespace });
     case 'rollOut':
-      return await rollOut(client);
+      return await rollOut(client, request.image);
     case 'rollBack':
-      return await rollBack(client);
+      return await rollBack(client, request.revision);
     case 'deletePod':
       return await client.delete(pods, request.pod, { namespace });
     default:

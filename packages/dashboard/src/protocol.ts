@@ -198,8 +198,11 @@ export type Summary =
   | EndpointSliceSummary
   | IngressSummary;
 
+/** Each action names its target, so that it does what its command says even if the page's view is out of date. */
 export type ExampleAction =
-  | { readonly action: 'deploy' | 'rollOut' | 'rollBack' }
+  | { readonly action: 'deploy' }
+  | { readonly action: 'rollOut'; readonly image: string }
+  | { readonly action: 'rollBack'; readonly revision: number }
   | { readonly action: 'scale'; readonly replicas: number }
   | { readonly action: 'deletePod'; readonly pod: string };
 

@@ -18,6 +18,16 @@ export const scaleSchema = named(
   object({ replicas: integer({ minimum: 0, maximum: example.replicasMax }) }, { required: ['replicas'] }),
 );
 
+export const rollOutSchema = named(
+  'dashboard-roll-out',
+  object({ image: enumOf(example.images) }, { required: ['image'] }),
+);
+
+export const rollBackSchema = named(
+  'dashboard-roll-back',
+  object({ revision: integer({ minimum: 1 }) }, { required: ['revision'] }),
+);
+
 export const podSchema = named('dashboard-pod', object({ pod: name }, { required: ['pod'] }));
 
 export const processSchema = named(

@@ -113,8 +113,8 @@ function addReadRoutes(api: FastifyInstance, audience: Audience, client: RestCli
 function addActionRoutes(api: FastifyInstance, controlPlane: ControlPlane, options: ExampleOptions): void {
   const bodies = {
     deploy: schemas.emptySchema,
-    rollOut: schemas.emptySchema,
-    rollBack: schemas.emptySchema,
+    rollOut: schemas.rollOutSchema,
+    rollBack: schemas.rollBackSchema,
     scale: schemas.scaleSchema,
     deletePod: schemas.podSchema,
   } satisfies Record<ExampleAction['action'], NamedSchema>;

@@ -121,6 +121,18 @@ await t.test('the page cannot supply a manifest, an image, a path or a command',
   );
 });
 
+await t.test('a repeated request for a rollout sets the same image', async (t) => {
+  const { api, status } = await startServer(t);
+  api.reactor = (_request, response) => {
+    response.writeHead(200, { 'content-type': 'application/json' }).end('{}');
+    return true;
+  };
+  const image = 'naru.dev/hello:2';
+  for (let i = 0; i < 2; i++) t.equal(await status('/api/example/rollOut', { body: { image } }), 200);
+  const patch = { method: 'PATCH', body: { spec: { template: { spec: { containers: [{ image }] } } } } };
+  t.match(api.requests, [patch, patch]);
+});
+
 await t.test('access to the example is granted when it is first refused', async (t) => {
   const { api, counts, status } = await startServer(t);
   api.reactor = (_request, response) => {
