@@ -1,39 +1,45 @@
 /** Requests to the dashboard's server. */
-import type { Update } from '../src/protocol.ts';
+import { STREAM_PROTOCOL, TOKEN_PROTOCOL_PREFIX, type Refusal, type Update } from '../src/protocol.ts';
 
 /** Updates arrive several times a second, so this much silence means that the connection is dead. */
 const SILENCE_MS_MAX = 10_000;
 
 export class ApiError extends Error {
   readonly status: number;
+  readonly urlCommand: string | undefined;
 
-  constructor(status: number, message: string) {
+  constructor(status: number, { message, urlCommand }: Refusal) {
     super(message);
     this.status = status;
+    this.urlCommand = urlCommand;
   }
 }
 
-/**
- * Moves the token from the URL to session storage, which belongs to this tab, origin and port. A cookie would be sent to every port
- * of localhost. @returns whether the URL had a token
- */
-export function takeToken(): boolean {
-  const token = new URLSearchParams(location.hash.slice(1)).get('token');
-  if (token === null) return false;
-  sessionStorage.setItem('token', token);
-  history.replaceState(null, '', location.pathname);
-  return true;
-}
+const storedToken = (): string => localStorage.getItem('token') ?? '';
 
-async function request(path: string, init: RequestInit = {}): Promise<Response> {
+async function request(path: string, init: RequestInit = {}, token = storedToken()): Promise<Response> {
   const headers = {
-    authorization: `Bearer ${encodeURIComponent(sessionStorage.getItem('token') ?? '')}`,
+    authorization: `Bearer ${encodeURIComponent(token)}`,
     ...(init.body === undefined ? {} : { 'content-type': 'application/json' }),
   };
   const response = await fetch(`api/${path}`, { ...init, headers, credentials: 'omit' });
   if (response.ok) return response;
-  const { message } = (await response.json()) as { readonly message: string };
-  throw new ApiError(response.status, message);
+  throw new ApiError(response.status, (await response.json()) as Refusal);
+}
+
+const checkAccess = async (token?: string): Promise<Response> =>
+  await request('access', { signal: AbortSignal.timeout(SILENCE_MS_MAX) }, token);
+
+/**
+ * Moves the token from the URL to local storage, which all tabs of this origin and port share. A cookie would be sent to every port
+ * of localhost. The token of an old URL is dropped, so that it does not lock the other tabs out.
+ */
+export async function takeToken(): Promise<void> {
+  const token = new URLSearchParams(location.hash.slice(1)).get('token');
+  if (token === null) return;
+  history.replaceState(null, '', location.pathname);
+  const error = await checkAccess(token).catch((cause: unknown) => cause);
+  if (!(error instanceof ApiError && error.status === 401)) localStorage.setItem('token', token);
 }
 
 export async function get<T>(path: string, signal: AbortSignal): Promise<T> {
@@ -44,24 +50,22 @@ export async function post(path: string, body: object = {}): Promise<void> {
   await request(path, { method: 'POST', body: JSON.stringify(body) });
 }
 
-/** Reads the event stream until it ends or fails. */
+/** Reads the stream of updates until it ends. @throws ApiError if the server refuses this page */
 export async function readUpdates(onUpdate: (update: Update) => void): Promise<void> {
-  const stop = new AbortController();
-  let timer = setTimeout(() => stop.abort(), SILENCE_MS_MAX);
-  try {
-    const { body } = await request('stream', { signal: stop.signal });
-    const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
-    let partial = '';
-    for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
-      clearTimeout(timer);
-      timer = setTimeout(() => stop.abort(), SILENCE_MS_MAX);
-      const lines = chunk.value.split('\n');
-      lines[0] = partial + (lines[0] ?? '');
-      partial = lines.pop() ?? '';
-      for (const line of lines) onUpdate(JSON.parse(line) as Update);
-    }
-  } finally {
+  await checkAccess();
+  const socket = new WebSocket(`ws://${location.host}/api/stream`, [
+    STREAM_PROTOCOL,
+    TOKEN_PROTOCOL_PREFIX + storedToken(),
+  ]);
+  const { promise: ended, resolve: end } = Promise.withResolvers<unknown>();
+  let timer = setTimeout(end, SILENCE_MS_MAX);
+  socket.addEventListener('close', end);
+  socket.addEventListener('message', ({ data }: MessageEvent<string>) => {
     clearTimeout(timer);
-    stop.abort();
-  }
+    timer = setTimeout(end, SILENCE_MS_MAX);
+    onUpdate(JSON.parse(data) as Update);
+  });
+  await ended;
+  clearTimeout(timer);
+  socket.close();
 }

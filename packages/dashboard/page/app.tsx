@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { Command } from './actions.tsx';
 import { post, takeToken } from './api.ts';
 import { ClusterView } from './cluster-view.tsx';
-import { useCluster, type Cluster, type Connection } from './cluster.ts';
+import { useCluster, type Cluster, type Connection, type Followed } from './cluster.ts';
 import { PageContext, usePage, type Action, type Page, type Selection } from './context.ts';
 import { DetailsPanel } from './details-panel.tsx';
 import { FailoverView } from './failover-view.tsx';
@@ -22,7 +22,7 @@ const connectionStates = {
   connecting: 'starting',
   live: 'running',
   lost: 'down',
-  unauthorized: 'down',
+  refused: 'down',
 } satisfies Record<Connection, State>;
 
 interface Outcome {
@@ -36,7 +36,7 @@ function useRoute(): { readonly view: View; readonly uid: string | undefined } {
   const [hash, setHash] = useState(location.hash);
   useEffect(() => {
     // Pasting a new URL into an open page changes only the fragment.
-    addEventListener('hashchange', () => (takeToken() ? location.reload() : setHash(location.hash)));
+    addEventListener('hashchange', () => void takeToken().then(() => setHash(location.hash)));
   }, []);
   const [, name, uid] = /^#\/(\w+)(?:\/([-\w]+))?$/u.exec(hash) ?? [];
   return { view: views.find((each) => each === name) ?? 'cluster', uid };
@@ -51,16 +51,16 @@ function usePreference(key: string, fallback: string): readonly [string, (value:
   return [value ?? fallback, save];
 }
 
-function Banner({ cluster, connection }: ReturnType<typeof useCluster>): JSX.Element | undefined {
+function Banner({ cluster, connection, refusal }: Followed): JSX.Element | undefined {
   const { t } = usePage();
-  if (connection === 'unauthorized')
+  if (refusal?.urlCommand !== undefined)
     return (
       <div class="banner">
         <p>{t.unauthorized}</p>
-        <Command command="naru dashboard" />
-        <Command command="docker compose exec naru naru dashboard" />
+        <Command command={refusal.urlCommand} />
       </div>
     );
+  if (refusal !== undefined) return <div class="banner">{t.refused(refusal.message)}</div>;
   if (cluster === undefined) return undefined;
   const { nowMs, stale, memoryUse } = cluster.controlPlane;
   if (connection === 'lost') return <div class="banner">{t.disconnected(formatClock(nowMs))}</div>;
@@ -98,7 +98,8 @@ function CurrentView({ view, uid, cluster }: ReturnType<typeof useRoute> & { rea
 }
 
 export function App(): JSX.Element {
-  const { cluster, connection } = useCluster();
+  const followed = useCluster();
+  const { cluster, connection } = followed;
   const route = useRoute();
   const [language, setLanguage] = usePreference('language', navigator.language.startsWith('ko') ? 'ko' : 'en');
   const [theme, setTheme] = usePreference('theme', '');
@@ -167,7 +168,7 @@ export function App(): JSX.Element {
         </div>
       </header>
       <div role="alert">
-        <Banner cluster={cluster} connection={connection} />
+        <Banner {...followed} />
       </div>
       <main class={freshness}>{cluster !== undefined && <CurrentView {...route} cluster={cluster} />}</main>
       {cluster !== undefined && selection !== undefined && <DetailsPanel selection={selection} cluster={cluster} />}

@@ -19,10 +19,10 @@ export interface Cluster {
   readonly version: number;
 }
 
-export type Connection = 'connecting' | 'live' | 'lost' | 'unauthorized';
+export type Connection = 'connecting' | 'live' | 'lost' | 'refused';
 
 function applyUpdate(previous: Cluster | undefined, update: Update): Cluster | undefined {
-  // Only the first line of a stream has the example.
+  // Only the first message of a stream has the example.
   const base = update.example === undefined ? previous : undefined;
   const { example = base?.example, controlPlane, recent, incidents, changed, removed, version } = update;
   if (example === undefined) return previous;
@@ -46,23 +46,34 @@ function applyUpdate(previous: Cluster | undefined, update: Update): Cluster | u
   };
 }
 
-/** Follows the event stream for the life of the page. The last state stays visible while the connection is lost. */
-export function useCluster(): { readonly cluster: Cluster | undefined; readonly connection: Connection } {
+export interface Followed {
+  readonly cluster: Cluster | undefined;
+  readonly connection: Connection;
+  /** The server's response to the last attempt, if it was refused. */
+  readonly refusal: ApiError | undefined;
+}
+
+/**
+ * Follows the stream for the life of the page. The last state stays visible while the connection is lost. It also retries after a
+ * refusal, since another tab may store a new token, or close.
+ */
+export function useCluster(): Followed {
   const [cluster, setCluster] = useState<Cluster>();
-  const [connection, setConnection] = useState<Connection>('connecting');
+  const [status, setStatus] = useState<Exclude<Connection, 'refused'> | ApiError>('connecting');
   useEffect(() => {
     const follow = async (): Promise<void> => {
       const error = await readUpdates((update) => {
         setCluster((previous) => applyUpdate(previous, update));
-        setConnection('live');
+        setStatus('live');
       }).catch((cause: unknown) => cause);
-      if (error instanceof ApiError && error.status === 401) return setConnection('unauthorized');
-      setConnection('lost');
+      setStatus(error instanceof ApiError ? error : 'lost');
       setTimeout(() => void follow(), RECONNECT_MS);
     };
     void follow();
   }, []);
-  return { cluster, connection };
+  return status instanceof ApiError
+    ? { cluster, connection: 'refused', refusal: status }
+    : { cluster, connection: status, refusal: undefined };
 }
 
 export interface Fetched<T> {

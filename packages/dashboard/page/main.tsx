@@ -2,5 +2,4 @@ import { render } from 'preact';
 import { takeToken } from './api.ts';
 import { App } from './app.tsx';
 
-takeToken();
-render(<App />, document.body);
+void takeToken().then(() => render(<App />, document.body));

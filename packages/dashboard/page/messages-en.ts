@@ -42,8 +42,9 @@ export const en = {
   toggleTheme: 'Switch between light and dark',
   views: { cluster: 'Cluster', failover: 'Failover', pod: "A pod's life", workloads: 'Workloads' },
   navigation: 'Views',
-  connection: { connecting: 'Connecting', live: 'Live', lost: 'Disconnected', unauthorized: 'No access' },
-  unauthorized: 'This page needs the token of the running cluster. Open the URL that one of these commands prints:',
+  connection: { connecting: 'Connecting', live: 'Live', lost: 'Disconnected', refused: 'No access' },
+  unauthorized: 'This page needs the token of the running cluster. Open the URL that this command prints:',
+  refused: (message: string) => `The dashboard's server refuses this page: ${message}.`,
   disconnected: (time: string) => `The dashboard's server is not responding. Everything shown is from ${time}.`,
   stale: (time: string) =>
     `The API cannot confirm changes. Nodes, pods and Leases are as of ${time}; the store and the processes are live.`,

@@ -31,8 +31,9 @@ export const ko: Messages = {
   toggleTheme: '밝은 테마와 어두운 테마 전환',
   views: { cluster: '클러스터', failover: '장애 조치', pod: '파드의 생애', workloads: '워크로드' },
   navigation: '화면',
-  connection: { connecting: '연결 중', live: '실시간', lost: '연결 끊김', unauthorized: '권한 없음' },
-  unauthorized: '실행 중인 클러스터의 토큰이 필요합니다. 다음 명령 중 하나가 출력하는 URL을 여세요.',
+  connection: { connecting: '연결 중', live: '실시간', lost: '연결 끊김', refused: '접근 불가' },
+  unauthorized: '실행 중인 클러스터의 토큰이 필요합니다. 다음 명령이 출력하는 URL을 여세요.',
+  refused: (message) => `대시보드 서버가 이 페이지의 연결을 거부합니다: ${message}`,
   disconnected: (time) => `대시보드 서버가 응답하지 않습니다. 화면의 모든 내용은 ${time} 기준입니다.`,
   stale: (time) =>
     `API에서 변경 사항을 확인할 수 없습니다. 노드, 파드, Lease는 ${time} 기준이고 저장소와 프로세스는 실시간입니다.`,

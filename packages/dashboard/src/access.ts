@@ -1,6 +1,8 @@
 /** Decides which requests the dashboard serves. Pods and other sites can reach a port on localhost too. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
+import { offeredProtocols } from '@naru/component/web-socket';
+import { TOKEN_PROTOCOL_PREFIX } from './protocol.ts';
 
 /** Any port is allowed, because Compose and SSH tunnels change it. Any other name could be a DNS rebinding attack. */
 const loopbackHost = /^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d{1,5})?$/u;
@@ -32,6 +34,11 @@ export function checkOrigin({ host = '', origin }: IncomingHttpHeaders): string 
 
 const digestOf = (text: string): Buffer => createHash('sha256').update(text).digest();
 
-export function hasToken({ authorization = '' }: IncomingHttpHeaders, token: string): boolean {
-  return timingSafeEqual(digestOf(authorization), digestOf(`Bearer ${token}`));
+const matches = (given: string, secret: string): boolean => timingSafeEqual(digestOf(given), digestOf(secret));
+
+export function hasToken(headers: IncomingHttpHeaders, token: string): boolean {
+  const offered = offeredProtocols({ headers }).find((each) => each.startsWith(TOKEN_PROTOCOL_PREFIX));
+  return (
+    matches(headers.authorization ?? '', `Bearer ${token}`) || matches(offered ?? '', TOKEN_PROTOCOL_PREFIX + token)
+  );
 }

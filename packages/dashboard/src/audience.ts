@@ -1,5 +1,4 @@
 /** The open pages. The first starts the recording, and it stops soon after the last has closed. */
-import type { ServerResponse } from 'node:http';
 import type { Cancel, Environment } from '@naru/component';
 import type { Update } from './protocol.ts';
 import { Recording, type RecordingOptions } from './recording.ts';
@@ -13,12 +12,25 @@ export const LINGER_MS = 30_000;
 /** A page that falls this far behind is disconnected. It reconnects and gets a snapshot. */
 const BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 
+/** A page's WebSocket. */
+export interface PageSocket {
+  readonly bufferedAmount: number;
+  send(message: Buffer, options: { readonly binary: boolean }): void;
+  once(event: 'close', listener: () => void): unknown;
+  removeAllListeners(event: 'close'): this;
+  terminate(): void;
+}
+
+// Pages that are behind share a buffer, but each would get its own copy of a string.
+const encode = (update: Update): Buffer => Buffer.from(JSON.stringify(update));
+
 export class Audience implements AsyncDisposable {
   readonly #options: Omit<RecordingOptions, 'onUpdate'>;
   readonly #environment: Environment;
-  readonly #pages = new Set<ServerResponse>();
+  readonly #pages = new Set<PageSocket>();
   #recording: Recording | undefined;
   #cancelStop: Cancel | undefined;
+  #isDisposed = false;
   #stopped: Promise<unknown> = Promise.resolve();
 
   constructor(options: Omit<RecordingOptions, 'onUpdate'>, environment: Environment) {
@@ -34,15 +46,15 @@ export class Audience implements AsyncDisposable {
     return this.#pages.size >= PAGES_MAX;
   }
 
-  /** Streams updates to a page as JSON lines until it disconnects. `constants` are added to the first line. */
-  add(page: ServerResponse, constants: Pick<Update, 'example'>): void {
-    if (page.destroyed) return;
+  /** Streams updates to a page until it disconnects. `constants` are added to the first one. */
+  add(page: PageSocket, constants: Pick<Update, 'example'>): void {
+    if (this.#isDisposed) return page.terminate();
     this.#cancelStop?.();
     this.#recording ??= new Recording(
       { ...this.#options, onUpdate: (update) => this.#send(update) },
       this.#environment,
     );
-    page.write(`${JSON.stringify({ ...constants, ...this.#recording.snapshot() })}\n`);
+    page.send(encode({ ...constants, ...this.#recording.snapshot() }), { binary: false });
     this.#pages.add(page);
     page.once('close', () => {
       this.#pages.delete(page);
@@ -51,18 +63,18 @@ export class Audience implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const page of this.#pages) page.removeAllListeners('close').destroy();
+    this.#isDisposed = true;
+    for (const page of this.#pages) page.removeAllListeners('close').terminate();
     this.#cancelStop?.();
     this.#stop();
     await this.#stopped;
   }
 
   #send(update: Update): void {
-    // Pages that are behind share a buffer, but each would get its own copy of a string.
-    const line = Buffer.from(`${JSON.stringify(update)}\n`);
+    const message = encode(update);
     for (const page of this.#pages) {
-      if (page.writableLength > BACKLOG_BYTES_MAX) page.destroy();
-      else page.write(line);
+      if (page.bufferedAmount > BACKLOG_BYTES_MAX) page.terminate();
+      else page.send(message, { binary: false });
     }
   }
 

@@ -218,9 +218,20 @@ export interface ExampleView {
   readonly replicasMax: number;
 }
 
-/** One line of `GET /api/stream`. The first line has the whole state, and later lines have the changes. */
+/** The subprotocol of `/api/stream`. A browser cannot set headers on a WebSocket, so it offers the token as a second subprotocol. */
+export const STREAM_PROTOCOL = 'dashboard.naru.dev';
+export const TOKEN_PROTOCOL_PREFIX = 'bearer.';
+
+/** The body of an error response. */
+export interface Refusal {
+  readonly message: string;
+  /** With 401: the command that prints the current URL. */
+  readonly urlCommand?: string;
+}
+
+/** One message of the WebSocket `/api/stream`. The first has the whole state, and later ones have the changes. */
 export interface Update {
-  /** Only in the first line. */
+  /** Only in the first message. */
   readonly example?: ExampleView;
   readonly controlPlane: ControlPlaneView;
   /** The last minute, without the writes of earlier updates. */

@@ -3,10 +3,18 @@ import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { isStatusError, newStatusError, type Stored } from '@naru/api';
+import { isStatusError, newBadRequest, newStatusError, type Stored } from '@naru/api';
 import { RestClient, type RestClientOptions } from '@naru/client';
-import { UsageError, withoutSchemas, type Environment, type HostPort } from '@naru/component';
+import {
+  onUpgrade,
+  upgradeResponse,
+  UsageError,
+  withoutSchemas,
+  type Environment,
+  type HostPort,
+} from '@naru/component';
 import { validate, type NamedSchema, type ValueOf } from '@naru/component/configuration';
+import { acceptWebSocket, handshakeProblem, isWebSocketRequest } from '@naru/component/web-socket';
 import { fastify, type FastifyError, type FastifyInstance } from 'fastify';
 import { checkOrigin, hasToken, securityHeaders } from './access.ts';
 import { Audience, PAGES_MAX } from './audience.ts';
@@ -14,12 +22,13 @@ import type { ControlPlane } from './control-plane.ts';
 import { example } from './example-names.ts';
 import { FIELD_MANAGER, runExampleAction, type ExampleOptions } from './example.ts';
 import { readLogTail } from './pod-log.ts';
-import type { ExampleAction } from './protocol.ts';
+import { STREAM_PROTOCOL, type ExampleAction, type ExampleView, type Refusal } from './protocol.ts';
 import type { Recording } from './recording.ts';
 import * as schemas from './route-schema.ts';
 
 const BODY_BYTES_MAX = 1024;
 const ACTION_TIMEOUT_MS = 15_000;
+const CLOSE_TIMEOUT_MS = 1_000;
 
 /** The page's files, by route. */
 const pageFiles = {
@@ -36,6 +45,8 @@ export interface DashboardOptions {
   /** The credentials of the dashboard's own identity. */
   readonly api: RestClientOptions;
   readonly controlPlane: ControlPlane;
+  /** The command that prints the dashboard's URL, as the user would type it. */
+  readonly urlCommand: string;
   readonly example: Pick<ExampleOptions, 'manifest' | 'grant'> & {
     /** The manifest's path as the user would type it. */
     readonly file: string;
@@ -57,6 +68,7 @@ function newApp({ logger }: Environment): FastifyInstance {
     exposeHeadRoutes: false,
     schemaController: withoutSchemas,
   });
+  onUpgrade(app.server, (request, socket) => app.routing(request, upgradeResponse(request, socket)));
   app.setValidatorCompiler<NamedSchema>(({ schema }) => (data) => {
     try {
       return { value: validate(schema, data) };
@@ -78,6 +90,29 @@ function newApp({ logger }: Environment): FastifyInstance {
     return await reply.code(statusCode ?? 502).send({ message });
   });
   return app;
+}
+
+/** The stream is a WebSocket, because those do not count toward a browser's limit of six HTTP/1.1 connections per host. */
+function addStreamRoutes(api: FastifyInstance, audience: Audience, example: ExampleView): void {
+  const checkRoom = (): void => {
+    if (audience.isFull) throw newStatusError('TooManyRequests', `at most ${PAGES_MAX} pages can be open`);
+  };
+  // A browser does not tell a page why a handshake was refused, so the page asks here first.
+  api.get('/access', () => {
+    checkRoom();
+    return {};
+  });
+  api.get('/stream', ({ raw }, reply) => {
+    const problem = isWebSocketRequest(raw) ? handshakeProblem(raw) : 'the stream is a WebSocket';
+    if (problem !== undefined) throw newBadRequest(problem);
+    checkRoom();
+    reply.hijack().raw.detachSocket(raw.socket);
+    const page = acceptWebSocket(raw, raw.socket, STREAM_PROTOCOL, {
+      ignoresMessages: true,
+      closeTimeout: CLOSE_TIMEOUT_MS,
+    });
+    if (page !== undefined) audience.add(page, { example });
+  });
 }
 
 function addReadRoutes(api: FastifyInstance, audience: Audience, client: RestClient): void {
@@ -139,13 +174,14 @@ function addActionRoutes(api: FastifyInstance, controlPlane: ControlPlane, optio
 
 /** @throws Error with the code EADDRINUSE if the port is taken */
 export async function startDashboard(options: DashboardOptions, environment: Environment): Promise<Dashboard> {
-  const { controlPlane, pageDir } = options;
+  const { controlPlane, pageDir, urlCommand } = options;
   const token = randomBytes(24).toString('base64url');
   await using cleanup = new AsyncDisposableStack();
   const access = { ...options.api, userAgent: FIELD_MANAGER };
   const client = cleanup.use(new RestClient({ ...access, timeoutMs: ACTION_TIMEOUT_MS }));
-  const audience = cleanup.use(new Audience({ controlPlane, api: access, client }, environment));
   const app = cleanup.adopt(newApp(environment), async (each) => await each.close());
+  // Disposed first, because closing the server waits for the WebSockets.
+  const audience = cleanup.use(new Audience({ controlPlane, api: access, client }, environment));
   for (const [route, [file, type]] of Object.entries(pageFiles))
     app.get(route, async (_request, reply) => await reply.type(type).send(await readFile(join(pageDir, file))));
   const { file, ingressPort, manifest, grant } = options.example;
@@ -155,14 +191,13 @@ export async function startDashboard(options: DashboardOptions, environment: Env
     (api, _options, done) => {
       api.addHook('onRequest', async ({ headers }, reply) => {
         if (hasToken(headers, token)) return;
-        const message = 'the token is missing or invalid; `naru dashboard` prints the current URL';
-        await reply.code(401).header('www-authenticate', 'Bearer').send({ message });
+        const message = `the token is missing or invalid; \`${urlCommand}\` prints the current URL`;
+        await reply
+          .code(401)
+          .header('www-authenticate', 'Bearer')
+          .send({ message, urlCommand } satisfies Refusal);
       });
-      api.get('/stream', (_request, reply) => {
-        if (audience.isFull) throw newStatusError('TooManyRequests', `at most ${PAGES_MAX} pages can be open`);
-        reply.hijack().raw.writeHead(200, { 'content-type': 'application/x-ndjson' });
-        audience.add(reply.raw, { example: exampleView });
-      });
+      addStreamRoutes(api, audience, exampleView);
       addReadRoutes(api, audience, client);
       addActionRoutes(api, controlPlane, { client, clock: environment.clock, manifest, grant });
       done();

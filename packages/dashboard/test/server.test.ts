@@ -1,13 +1,13 @@
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
+import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import t, { type Test } from '@naru/testkit/tap';
 import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
-import { Client } from 'undici';
+import { Client, WebSocket, type MessageEvent } from 'undici';
 import { PAGES_MAX } from '../src/audience.ts';
 import { startDashboard, type ControlPlane } from '../src/index.ts';
-import type { Update } from '../src/protocol.ts';
+import { STREAM_PROTOCOL, TOKEN_PROTOCOL_PREFIX, type Update } from '../src/protocol.ts';
 
 const manifest = join(import.meta.dirname, '..', '..', '..', 'examples', 'dashboard.yaml');
 
@@ -42,6 +42,7 @@ async function startServer(t: Test, control?: ControlPlane['control']) {
     pageDir,
     api: api.access,
     controlPlane,
+    urlCommand: 'naru dashboard --data-dir /srv/naru',
     example: { manifest, file: 'example.yaml', ingressPort: 1, grant },
   };
   const { port, token } = cleanup.use(await startDashboard(options, testEnvironment()));
@@ -61,12 +62,23 @@ async function startServer(t: Test, control?: ControlPlane['control']) {
   };
   const status = async (path: string, request?: Request): Promise<number> => (await send(path, request)).statusCode;
   const openPage = async () => {
-    const { body } = await send('/api/stream');
-    const lines = createInterface({ input: body }).on('error', () => undefined);
-    const [first] = (await once(lines, 'line')) as [string];
-    return { snapshot: JSON.parse(first) as Update, close: () => body.destroy() };
+    const socket = new WebSocket(`ws://127.0.0.1:${port}/api/stream`, [STREAM_PROTOCOL, TOKEN_PROTOCOL_PREFIX + token]);
+    const [{ data }] = (await once(socket, 'message')) as [MessageEvent<string>];
+    return { snapshot: JSON.parse(data) as Update, close: () => socket.close() };
   };
-  return { api, counts, origin, token, send, status, openPage };
+  /** The status of a refused WebSocket handshake. */
+  const refusalOf = async (headers: Record<string, string>): Promise<number | undefined> => {
+    const handshake = {
+      connection: 'upgrade',
+      upgrade: 'websocket',
+      'sec-websocket-version': '13',
+      'sec-websocket-key': 'a',
+    };
+    const asked = get(`${origin}/api/stream`, { headers: { ...handshake, ...headers }, agent: false });
+    const [response] = (await once(asked, 'response')) as [IncomingMessage];
+    return response.resume().statusCode;
+  };
+  return { api, counts, origin, token, send, status, openPage, refusalOf };
 }
 
 await t.test('every API route needs the token, a loopback host and its own origin', async (t) => {
@@ -74,7 +86,7 @@ await t.test('every API route needs the token, a loopback host and its own origi
   const { api, counts, origin, token, send, status } = await startServer(t, async (action, name) => {
     await Promise.resolve(controlled.push(`${action} ${name}`));
   });
-  const reads = ['stream', 'objects/a', 'pods/a/life', 'pods/a/log?container=a'].map((path) => ({ path }));
+  const reads = ['access', 'stream', 'objects/a', 'pods/a/life', 'pods/a/log?container=a'].map((path) => ({ path }));
   const writes = ['example/deploy', 'example/rollOut', 'processes/kv-1/kill'].map((path) => ({ path, body: {} }));
   const refusals = [
     [401, { authorization: undefined }],
@@ -95,6 +107,24 @@ await t.test('every API route needs the token, a loopback host and its own origi
   t.equal(statusCode, 200, 'the page itself holds no data');
   t.match(headers['content-security-policy'], /^default-src 'none'; script-src 'self';/u);
   t.notOk(Object.keys(headers).some((name) => /^(?:set-cookie|access-control)/u.test(name)));
+});
+
+await t.test('a WebSocket handshake needs the token and its own origin', async (t) => {
+  const { counts, token, status, refusalOf } = await startServer(t);
+  const offering = (offered: string) => ({
+    'sec-websocket-protocol': `${STREAM_PROTOCOL}, ${TOKEN_PROTOCOL_PREFIX}${offered}`,
+  });
+  t.equal(await refusalOf({}), 401);
+  t.equal(await refusalOf(offering(`${token}x`)), 401);
+  t.equal(await refusalOf({ ...offering(token), origin: 'http://127.0.0.1:1' }), 403);
+  t.equal(await status('/api/stream'), 400);
+  t.equal(counts.recordings, 0);
+});
+
+await t.test('the response to an invalid token has the command that prints the URL', async (t) => {
+  const { send } = await startServer(t);
+  const { body } = await send('/api/objects/a', { headers: { authorization: 'Bearer old' } });
+  t.match(await body.json(), { urlCommand: 'naru dashboard --data-dir /srv/naru' });
 });
 
 await t.test('the page cannot supply a manifest, an image, a path or a command', async (t) => {
@@ -149,15 +179,16 @@ await t.test('access to the example is granted when it is first refused', async 
 });
 
 await t.test('the first page starts one recording for all pages, whose number is limited', async (t) => {
-  const { api, counts, status, openPage } = await startServer(t);
+  const { api, counts, token, status, openPage, refusalOf } = await startServer(t);
   t.strictSame([api.requests, counts.recordings], [[], 0]);
   const pages = await Promise.all(Array.from({ length: PAGES_MAX }, openPage));
-  t.equal(await status('/api/stream'), 429);
+  t.equal(await status('/api/access'), 429);
+  t.equal(await refusalOf({ authorization: `Bearer ${token}` }), 429);
   await settle();
   t.equal(api.watchers, 12);
   t.equal(counts.recordings, 1);
   t.notOk(api.requests.some(({ method, path }) => method !== 'GET' || /secrets|configmaps/u.test(path)));
   t.match(pages[0]?.snapshot, { example: { file: 'example.yaml' } });
   for (const page of pages) page.close();
-  await eventually(async () => (await status('/api/stream')) === 200);
+  await eventually(async () => (await status('/api/access')) === 200);
 });

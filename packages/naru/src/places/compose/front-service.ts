@@ -96,6 +96,7 @@ async function serveDashboard(
     publishedPort: Number(env['NARU_DASHBOARD_PORT'] ?? port),
     ingressPort: controlPlane.publishedIngressPorts?.http ?? portBase + portOffsets.ingressHttp,
     exampleFile: EXAMPLE_FILE,
+    urlCommand: 'docker compose exec naru naru dashboard',
   });
   await writeFile(DASHBOARD_FILE, dashboard.url, { mode: 0o600 });
   print(dashboardLine(dashboard.url));

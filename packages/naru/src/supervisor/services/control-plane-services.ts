@@ -82,6 +82,7 @@ async function observe(
     listen: { host, port: portBase + portOffsets.dashboard },
     ingressPort: portBase + portOffsets.ingressHttp,
     exampleFile,
+    urlCommand: commandLine('dashboard', context),
   });
   announce(cleanup.use(dashboard).url);
   print = printStore(context.print);

@@ -31,6 +31,8 @@ export interface HostOptions extends Pick<ShownControlPlane, 'processes' | 'cont
   readonly ingressPort: number;
   /** The example's path as the user would type it. */
   readonly exampleFile: string;
+  /** The command that prints the dashboard's URL, as the user would type it. */
+  readonly urlCommand: string;
 }
 
 export interface HostedDashboard extends AsyncDisposable {
@@ -57,7 +59,7 @@ async function grantExample({ options, server }: ControlPlane, namespace: Named<
 
 /** If another program has the port, the dashboard takes a free one: it must not keep a cluster from starting. */
 export async function hostDashboard(controlPlane: ControlPlane, options: HostOptions): Promise<HostedDashboard> {
-  const { observer, probe, processes, control, ingressPort } = options;
+  const { observer, probe, processes, control, ingressPort, urlCommand } = options;
   await using cleanup = new AsyncDisposableStack();
   const { signal } = cleanup.adopt(new AbortController(), (each) => each.abort());
   const environment = systemEnvironment(createLogger({ name: 'dashboard', level: 'warn' }), signal);
@@ -69,6 +71,7 @@ export async function hostDashboard(controlPlane: ControlPlane, options: HostOpt
       {
         listen,
         pageDir: pageDirOf(root),
+        urlCommand,
         api: { ...identity, server: controlPlane.server },
         controlPlane: {
           get members() {
