@@ -9,7 +9,7 @@ import { act, sees } from '../test/e2e/dashboard-tour.ts';
 const root = join(import.meta.dirname, '..');
 const path = join(root, 'docs', 'dashboard.png');
 
-await using cluster = await ProcessCluster.start({ root, portBase: 22_700 });
+await using cluster = await ProcessCluster.start({ root, portBase: 22_700, flags: ['--runtime=process'] });
 await using browser = await launchBrowser();
 const { page } = await openPage(browser, dashboardUrlIn(await cluster.naru('dashboard')), {
   viewport: { width: 1240, height: 800 },

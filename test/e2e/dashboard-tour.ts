@@ -1,4 +1,4 @@
-/** A user's tour of the dashboard, in headless Chromium. It runs on `naru up` and on Compose. */
+/** A user's tour of the dashboard, in headless Chromium. It runs on process nodes, on container nodes and on Compose. */
 import { eventually } from '@naru/testkit';
 import type { Locator, Page } from 'playwright-core';
 import { containing, type Test } from '@naru/testkit/tap';
@@ -121,6 +121,11 @@ async function rollOut(t: Test, page: Page): Promise<void> {
     );
   t.equal(await act(page, 'Roll out'), 'kubectl -n naru-demo set image deployment/hello hello=naru.dev/hello:2');
   await serves(2, 2);
+  // The second click of a double click, after the page has seen the effect of the first.
+  await button(page, 'Roll out').hover();
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+  t.equal(await page.locator('.command-bar').count(), 0, 'a double click starts one rollout');
   t.equal(await act(page, 'Roll back'), 'kubectl -n naru-demo rollout undo deployment/hello --to-revision=1');
   await serves(3, 1);
   const pod = workload.locator('[data-revision="3"] .chip.ready');
@@ -134,6 +139,20 @@ async function rollOut(t: Test, page: Page): Promise<void> {
     page.locator('[data-route="naru-demo/hello"]'),
     /hello\.localhost\/[^]*Service[^]*:8080[^]*\d+\.\d+\.\d+\.\d+$/u,
   );
+}
+
+/** A browser opens at most six HTTP/1.1 connections to a host. */
+async function openTabs(t: Test, page: Page): Promise<void> {
+  const tabs: Page[] = [];
+  for (let i = 0; i < 6; i++) {
+    const tab = await page.context().newPage();
+    tabs.push(tab);
+    await tab.goto(page.url());
+    await sees(tab.locator('.top'), /Live/u);
+  }
+  t.equal(await act(page, 'Scale up'), 'kubectl -n naru-demo scale deployment/hello --replicas=2');
+  for (const tab of tabs) await sees(tab.locator('[data-workload="naru-demo/hello"]'), /^2\s+desired/mu);
+  for (const tab of tabs) await tab.close();
 }
 
 async function failOver(t: Test, page: Page, cluster: TouredCluster): Promise<void> {
@@ -199,9 +218,12 @@ export async function tourDashboard(t: Test, cluster: TouredCluster): Promise<vo
   await page.goto(cluster.url);
   await page.locator('.architecture').waitFor();
   t.notMatch(page.url(), /token/u, 'the token is removed from the URL');
+  await page.goto(`${origin}/#token=old`);
+  await page.waitForURL((url) => url.hash === '');
   await followPod(t, page);
   await readLog(t, page);
   await rollOut(t, page);
+  await openTabs(t, page);
   await failOver(t, page, cluster);
   await pause(page, cluster);
   t.strictSame(await page.context().cookies(), []);

@@ -1,4 +1,4 @@
-// The dashboard of `naru up`. compose.test.ts takes the same tour under Compose.
+// The dashboard of `naru up` with process nodes. test/runtimes has the same steps on container nodes and under Compose.
 import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -6,10 +6,12 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import t, { containing } from '@naru/testkit/tap';
 import { pageDirOf } from '@naru/bundler';
-import { eventually, ProcessCluster } from '@naru/testkit';
+import { eventually, ProcessCluster, runProgram } from '@naru/testkit';
 import type { Page } from 'playwright-core';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
+import { apply } from '../containers/container-cluster.ts';
 import { dashboardUrlIn, launchBrowser, openPage } from './browser.ts';
+import { showStates } from './dashboard-states.ts';
 import { act, button, goTo, sees, tourDashboard } from './dashboard-tour.ts';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -21,7 +23,7 @@ const sharesHeight = async (page: Page, a: string, b: string): Promise<boolean> 
     boxes('${a}').some((a) => boxes('${b}').some((b) => a.top < b.bottom && b.top < a.bottom));
   }`);
 
-await using cluster = await ProcessCluster.start();
+await using cluster = await ProcessCluster.start({ flags: ['--runtime=process'] });
 const port = cluster.portBase + portOffsets.dashboard;
 const url = dashboardUrlIn(await cluster.naru('dashboard'));
 
@@ -29,6 +31,22 @@ await t.test('the page follows a pod, rolls out the example and shows a failover
   t.match(url, containing(`http://127.0.0.1:${port}/#token=`));
   await tourDashboard(t, { url });
   await eventually(async () => !(await cluster.kubectl('get', 'leases', '-n', 'kube-system')).includes('naru-watch'));
+});
+
+await t.test('the page shows stuck rollouts, broken routes, unready and failed pods, and cordoned nodes', async (t) => {
+  await showStates(t, {
+    url,
+    kubectl: async (...args) => await cluster.kubectl(...args),
+    apply: async (...items) => await apply(cluster, ...items),
+    shellImage: 'host',
+  });
+});
+
+await t.test('a page with an old token shows a command that prints the URL of this data directory', async (t) => {
+  await using browser = await launchBrowser();
+  const { page } = await openPage(browser, `${url}-old`);
+  const command = await page.getByRole('alert').locator('code').first().innerText();
+  t.equal(dashboardUrlIn((await runProgram('sh', ['-c', command])).stdout), url, command);
 });
 
 await t.test('the page is smaller than 150 KB gzipped', async (t) => {
