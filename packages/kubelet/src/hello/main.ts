@@ -11,7 +11,8 @@ const version = process.env['VERSION'] ?? 'unknown';
 
 const logbook = process.env['LOGBOOK'];
 if (logbook) {
-  const file = join(process.env['NARU_ROOT'] ?? '/', logbook);
+  // As in a container, `..` stops at the root.
+  const file = join(process.env['NARU_ROOT'] ?? '/', join('/', logbook));
   appendFileSync(file, `${pod} was here\n`);
   process.stdout.write(readFileSync(file));
 }
