@@ -10,7 +10,10 @@ export interface EngineInfo {
   readonly ServerErrors?: readonly string[];
 }
 
-type Options = Pick<NonNullable<Parameters<DockerCli['output']>[1]>, 'timeoutMs'>;
+interface Options {
+  /** The limit for each `docker` command. */
+  readonly timeoutMs?: number;
+}
 
 const LOCAL_ENDPOINT = /^(?:unix:|npipe:|tcp:\/\/(?:localhost|127\.[\d.]+|\[::1\])(?::\d+)?$)/u;
 const PODMAN = 'docker is Podman, which cannot run the cluster: use --runtime containerd, or install Docker';

@@ -287,7 +287,7 @@ export const optionFlags = {
     option: 'egress',
     type: 'boolean',
     description:
-      'Allow container nodes and their pods to reach external networks through NAT. Required to pull images. (default true, but false with --runtime containerd)',
+      'Allow container nodes and their pods to reach external networks through NAT. Required to pull images. (default true if naru chooses containerd, and with --runtime docker)',
   },
   disable: {
     option: 'disabledAddons',
