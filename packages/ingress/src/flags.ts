@@ -12,7 +12,7 @@ import {
   type FlagTable,
   type FlagValues,
 } from '@naru/component';
-import { nativeProxies } from '@naru/node';
+import { defaultRoute, nativeProxies } from '@naru/node';
 import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import type { IngressOptions } from './server.ts';
 
@@ -36,7 +36,7 @@ export const flags = {
   'extra-bind-addresses': {
     type: 'list',
     description:
-      'More IP addresses to serve, on the ports of the bind addresses. With --publish-status-address, they also serve ports 80 and 443 if those can be bound, once an Ingress exists.',
+      'More IP addresses to serve, on the ports of the bind addresses; :: is all addresses of both families. With --publish-status-address, they also serve ports 80 and 443 if those can be bound, once an Ingress exists.',
   },
   'published-http-port': {
     type: 'integer',
@@ -53,7 +53,7 @@ export const flags = {
   'publish-status-address': {
     type: 'string',
     description:
-      'IP address of this proxy to publish in the status of Ingresses and Gateways. If unset, no status is written.',
+      "IP address of this proxy to publish in the status of Ingresses and Gateways. If unset, no status is written. 0.0.0.0 publishes and serves the address of the default route's interface, or else --pod-network-address.",
   },
   'pod-network-address': {
     type: 'string',
@@ -149,20 +149,23 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   const podAddresses = splitDualStack(values['pod-network-address']);
   const problem = dualStackProblem(podAddresses, 'IP address');
   if (problem !== undefined) throw invalidArgument('pod-network-address', podAddresses.join(), problem);
+  const podNetworkAddress = parseAddress('pod-network-address', podAddresses[0]);
+  const published = parseAddress('publish-status-address', values['publish-status-address']);
+  const detected = published === '0.0.0.0' ? (defaultRoute()?.address ?? podNetworkAddress ?? '127.0.0.1') : undefined;
   return {
     http: parseBindAddress(values, 'http-bind-address'),
     https: parseBindAddress(values, 'https-bind-address'),
     defaultCertificate: await readKeyPairFlags(values, 'tls-cert-file', 'tls-private-key-file'),
     reusePort: values['reuse-port'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),
-    publishAddress: parseAddress('publish-status-address', values['publish-status-address']),
-    extraBindAddresses: (values['extra-bind-addresses'] ?? []).flatMap(
+    publishAddress: detected ?? published,
+    extraBindAddresses: [...(values['extra-bind-addresses'] ?? []), detected].flatMap(
       (each) => parseAddress('extra-bind-addresses', each) ?? [],
     ),
     publishedHttpPort: values['published-http-port'],
     publishedHttpsPort: values['published-https-port'],
     podCidrs: (values['cluster-cidr'] ?? []).map((each) => parseCidrFlag('cluster-cidr', each)),
-    podNetworkAddress: parseAddress('pod-network-address', podAddresses[0]),
+    podNetworkAddress,
     secondaryPodNetworkAddress: parseAddress('pod-network-address', podAddresses[1]),
     ingressClass: values['ingress-class'] === '' ? undefined : values['ingress-class'],
     timeoutMs: values['proxy-timeout'],

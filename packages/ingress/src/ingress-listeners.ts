@@ -1,13 +1,25 @@
-import { formatHostPort, type HostPort, type Logger } from '@naru/component';
+import { formatHostPort, isPortInUse, type HostPort, type Logger } from '@naru/component';
 import { schemes, type Ports, type Scheme } from './plan/model/route.ts';
 import { standardPorts } from './plan/published-addresses.ts';
 import type { Listener } from './proxy/listener.ts';
+
+const isWildcard = (host: string): boolean => host === '::' || host === '0.0.0.0';
+
+/**
+ * Whether a listener with SO_REUSEPORT would split the connections of this address with another one. The kernel prefers a specific
+ * address to a wildcard, so a wildcard splits them only with another wildcard, which also occupies 127.0.0.1.
+ */
+export const hasListener = async ({ host, port }: HostPort): Promise<boolean> =>
+  await isPortInUse({ host: isWildcard(host) ? '127.0.0.1' : host, port });
 
 interface IngressListenersOptions {
   /** The bind address of each protocol; undefined disables it. */
   readonly http: HostPort | undefined;
   readonly https: HostPort | undefined;
-  /** More addresses to serve, on the ports of the bind addresses and, where possible, on 80 and 443. */
+  /**
+   * More addresses to serve, on the ports of the bind addresses and, where possible, on 80 and 443. If a wildcard cannot have a
+   * standard port, because another program has it on one address, the others still get it.
+   */
   readonly extraHosts: readonly string[];
   /** The ports that clients use if a port forward is in front of the bind addresses. */
   readonly publishedPorts: Readonly<Record<Scheme, number | undefined>>;
@@ -27,7 +39,8 @@ export class IngressListeners implements AsyncDisposable {
   readonly #reported = new Set<string>();
 
   constructor(options: IngressListenersOptions) {
-    this.#options = options;
+    const extraHosts = options.extraHosts.toSorted((a, b) => Number(isWildcard(b)) - Number(isWildcard(a)));
+    this.#options = { ...options, extraHosts };
   }
 
   /** The ports of the bind addresses. */
@@ -70,12 +83,13 @@ export class IngressListeners implements AsyncDisposable {
           isComplete = false;
           if (this.#reported.has(`${host} ${scheme}`)) continue;
           this.#reported.add(`${host} ${scheme}`);
-          const details = {
-            ...address,
-            code: (error as NodeJS.ErrnoException).code,
-            publishedPort: this.#bound[scheme],
-          };
-          logger.info(details, 'cannot listen on a standard port; publishing another port');
+          const details = { ...address, code: (error as NodeJS.ErrnoException).code };
+          if (isWildcard(host)) logger.warn(details, 'cannot listen on a standard port of all addresses');
+          else
+            logger.info(
+              { ...details, publishedPort: this.#bound[scheme] },
+              'cannot listen on a standard port; publishing another port',
+            );
         }
       }
     return isComplete;
@@ -104,7 +118,12 @@ export class IngressListeners implements AsyncDisposable {
   }
 
   async #open(scheme: Scheme, address: HostPort, ports: () => Ports): Promise<number> {
-    const listener = await this.#options.open(scheme, address, ports);
+    const { open } = this.#options;
+    const listener = await open(scheme, address, ports).catch(async (error: unknown) => {
+      // The kernel has no IPv6.
+      if (address.host !== '::' || (error as NodeJS.ErrnoException).code !== 'EAFNOSUPPORT') throw error;
+      return await open(scheme, { ...address, host: '0.0.0.0' }, ports);
+    });
     this.#listeners.push({ scheme, host: address.host, port: listener.port, listener });
     return listener.port;
   }

@@ -29,7 +29,7 @@ import { GatewayController } from './gateway-controller.ts';
 import { GatewayListeners } from './gateway-listeners.ts';
 import { GatewayRouting } from './gateway-routing.ts';
 import { IngressEvents } from './ingress-events.ts';
-import { IngressListeners } from './ingress-listeners.ts';
+import { hasListener, IngressListeners } from './ingress-listeners.ts';
 import { ProxyInstances, type ProxyDetails } from './instances.ts';
 import { IngressMetrics } from './metrics.ts';
 import { NativeProxy, type NativeProxyChoice } from './native/native-proxy.ts';
@@ -214,7 +214,9 @@ export async function start(options: IngressOptions, environment: Environment): 
       },
       // Another cluster's ingress may serve port 80 of the same address, and must not get half of the requests.
       checkStandardPort: async (address) => {
-        if (reusePort && !inherited.has(formatHostPort(address)) && (await isPortInUse(address)))
+        if (!reusePort || inherited.has(formatHostPort(address))) return;
+        // The second probe spares nginx and HAProxy a reload that fails.
+        if ((await hasListener(address)) || (await isPortInUse(address, { reusePort })))
           throw Object.assign(new Error('address already in use'), { code: 'EADDRINUSE' });
       },
       logger,
@@ -308,7 +310,7 @@ export async function start(options: IngressOptions, environment: Environment): 
     await gateways.synced({ signal: until });
   };
   const main = options.http ?? options.https;
-  if (reusePort && main !== undefined && (await isPortInUse(main))) {
+  if (reusePort && main !== undefined && (await hasListener(main))) {
     // A proxy that shares its ports gets requests at once, so it must be able to route them.
     await synced(signal);
     for (const each of instances?.predecessors ?? [])

@@ -1,6 +1,7 @@
 import { endpointSlices, parseCidr, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger, systemClock, type Clock } from '@naru/component';
+import { defaultRoute } from '@naru/node';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
@@ -11,16 +12,25 @@ import { start } from '../src/server.ts';
 
 const OWN = '192.0.2.1';
 
-/** Listeners on a simulated host that refuses the ports in `refused`. */
-async function listenersOn(host: string, refused: ReadonlySet<number>, publishedHttps?: number) {
+/** Listeners on a simulated host that refuses the ports, hosts and HOST:PORTs in `refused`. */
+async function listenersOn(
+  host: string,
+  refused: ReadonlySet<number | string>,
+  {
+    publishedHttps,
+    extraHosts = [OWN],
+    code = 'EACCES',
+  }: { publishedHttps?: number; extraHosts?: string[]; code?: string } = {},
+) {
   const redirectPorts = new Map<string, () => Ports>();
   const listeners = new IngressListeners({
     http: { host, port: 6448 },
     https: { host, port: 6449 },
-    extraHosts: [OWN],
+    extraHosts,
     publishedPorts: { http: undefined, https: publishedHttps },
     open: async (_scheme, address, ports) => {
-      if (refused.has(address.port)) throw Object.assign(new Error('denied'), { code: 'EACCES' });
+      if ([address.port, address.host, `${address.host}:${address.port}`].some((each) => refused.has(each)))
+        throw Object.assign(new Error('denied'), { code });
       redirectPorts.set(`${address.host}:${address.port}`, ports);
       return { port: address.port, [Symbol.asyncDispose]: async () => undefined };
     },
@@ -52,12 +62,42 @@ await t.test('the status and redirects carry the real ports until 80 and 443 can
 });
 
 await t.test('a wildcard bind address covers the extra addresses, and may be behind a port forward', async (t) => {
-  const { listeners, redirectPorts, status } = await listenersOn('0.0.0.0', new Set(), 16_449);
+  const { listeners, redirectPorts, status } = await listenersOn('0.0.0.0', new Set(), { publishedHttps: 16_449 });
   t.same([...redirectPorts.keys()], ['0.0.0.0:6448', '0.0.0.0:6449']);
   await listeners.openStandardPorts();
   t.same([...redirectPorts.keys()].slice(2), [`${OWN}:80`, `${OWN}:443`]);
   t.same(redirectPorts.get('0.0.0.0:6448')?.(), { http: 6448, https: 16_449 });
   t.match(status('127.0.0.1'), { ports: tcp(80, 16_449) });
+});
+
+await t.test(
+  'a wildcard takes ports 80 and 443, and leaves one that is partly taken to the other addresses',
+  async (t) => {
+    const refused = new Set([':::443']);
+    const { listeners, status } = await listenersOn('::', refused, { extraHosts: [OWN, '::'] });
+    t.equal(await listeners.openStandardPorts(), false);
+    t.same(listeners.standardPorts, ['[::]:80', `${OWN}:443`]);
+    t.strictSame(status(OWN), { ip: OWN });
+    refused.clear();
+    t.equal(await listeners.openStandardPorts(), true);
+    t.same(listeners.standardPorts.at(-1), '[::]:443');
+  },
+);
+
+await t.test('without IPv6 in the kernel, the wildcard is that of IPv4', async (t) => {
+  const options = { extraHosts: ['::', OWN], code: 'EAFNOSUPPORT' };
+  const { listeners, redirectPorts } = await listenersOn('::', new Set(['::']), options);
+  t.equal(await listeners.openStandardPorts(), true);
+  t.same([...redirectPorts.keys()], ['0.0.0.0:6448', '0.0.0.0:6449', '0.0.0.0:80', '0.0.0.0:443']);
+});
+
+await t.test('a status address of 0.0.0.0 stands for an address of the host, which is served', async (t) => {
+  const argv = ['--master=http://127.0.0.1:1', '--publish-status-address=0.0.0.0', `--pod-network-address=${OWN}`];
+  const expected = defaultRoute()?.address ?? OWN;
+  t.match(await toOptions(parseFlags(flags, argv), testEnvironment()), {
+    publishAddress: expected,
+    extraBindAddresses: [expected],
+  });
 });
 
 await t.test('only connections to pods come from the pod network address', async (t) => {

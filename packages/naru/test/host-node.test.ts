@@ -15,6 +15,20 @@ const optionsOf = async (chosen: Optional<SavedOptions> = {}, name = 'new'): Pro
 const validate = (options: SavedOptions): void =>
   validateOptions(options, { kv: false, endpoint: false, registryFlag: undefined });
 
+await t.test('the ingress serves all addresses of both families only if the cluster listens on all', async (t) => {
+  const flagsOf = async (chosen: Parameters<typeof optionsOf>[0]): Promise<unknown> => {
+    const { args = [] } =
+      describeCluster(await optionsOf(chosen)).processes.find(({ role }) => role === 'ingress') ?? {};
+    return ['http-bind-address', 'extra-bind-addresses', 'publish-status-address'].map((each) => flagValue(args, each));
+  };
+  const { address } = machine;
+  t.strictSame(await flagsOf({}), ['[::]:6448', '::', address]);
+  t.strictSame(await flagsOf({ listen: address }), ['127.0.0.1:6448', address, address]);
+  const other = { hostNode: undefined, machine: undefined };
+  t.strictSame(await flagsOf({ ...other, runtime: 'containerd' }), ['[::]:6448', '::', '0.0.0.0']);
+  t.strictSame(await flagsOf({ ...other, runtime: 'process' }), ['[::]:6448', undefined, '0.0.0.0']);
+});
+
 await t.test('the host is the only node, and the kernel carries its Services', async (t) => {
   const options = await optionsOf({ compact: true });
   validate(options);

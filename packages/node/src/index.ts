@@ -38,6 +38,7 @@ export { readNetworkPolicyState, writeNetworkPolicyState, type NetworkPolicyStat
 export { endGuarded, guardScript, guardTemporary, spawnGuarded } from './parent-guard.ts';
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
 export { describeExit } from './describe-exit.ts';
+export { defaultRoute } from './default-route.ts';
 export { readOrEmpty } from './read-or-empty.ts';
 export { removeTree } from './remove-tree.ts';
 export { missingRoutes, nextHop, removeRoutes, ROUTE_PROTOCOL, setRoute, type Route } from './routes.ts';

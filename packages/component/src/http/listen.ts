@@ -23,11 +23,11 @@ export async function listen(
   return bound;
 }
 
-/** Whether a TCP address has a listener, even one that would share it by SO_REUSEPORT. */
-export async function isPortInUse({ host, port }: HostPort): Promise<boolean> {
+/** Whether a TCP address has a listener. One that would share it by SO_REUSEPORT counts too, unless `reusePort` is set. */
+export async function isPortInUse({ host, port }: HostPort, { reusePort = false } = {}): Promise<boolean> {
   const server = createServer((socket) => socket.destroy());
   try {
-    await once(server.listen(port, host), 'listening');
+    await once(server.listen({ port, host, reusePort }), 'listening');
     server.close();
     return false;
   } catch (error) {

@@ -3,7 +3,7 @@ import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { formatIp, parseCidr, type Cidr } from '@naru/api';
 import { UsageError } from '@naru/component';
-import { readOrEmpty } from '@naru/node';
+import { defaultRoute, readOrEmpty } from '@naru/node';
 import { DOCKER_HOST_NAME } from '../spec/host-name.ts';
 import { ANY_ADDRESS } from '../spec/ports.ts';
 
@@ -23,20 +23,10 @@ export function addressesOf(listen: string | undefined): readonly string[] {
   return listen === ANY_ADDRESS ? networksOf(listen).map((each) => formatIp(each)) : [listen];
 }
 
-/** The preferred IPv4 default route, which the kernel lists first. */
-function defaultRoute(): { readonly device: string; readonly gateway: string } | undefined {
-  const rows = readOrEmpty('/proc/net/route')
-    .split('\n')
-    .map((line) => line.split('\t'));
-  const [device, , gateway = ''] = rows.find((row) => row[1] === '00000000' && row[7] === '00000000') ?? [];
-  return device === undefined ? undefined : { device, gateway: Buffer.from(gateway, 'hex').toReversed().join('.') };
-}
-
 /** The IPv4 address of the default route's interface, or else an external one: `preferred`, if the host has it. */
 export function mainAddress(preferred?: string): string | undefined {
-  const routed = networkInterfaces()[defaultRoute()?.device ?? '']?.find(({ family }) => family === 'IPv4');
   const all = addressesOf(ANY_ADDRESS);
-  return routed?.address ?? all.find((each) => each === preferred) ?? all[0];
+  return defaultRoute()?.address ?? all.find((each) => each === preferred) ?? all[0];
 }
 
 /** The user's machine, as a Docker container reaches it. An engine in a virtual machine has a name for it; otherwise it is the gateway. */

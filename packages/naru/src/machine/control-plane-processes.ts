@@ -1,6 +1,7 @@
 /** The processes of a control-plane machine and their flags, for both `naru up` and Compose. */
 import { join } from 'node:path';
 import { hostCidrOf, isAddon, nodeTopology } from '@naru/api';
+import { formatHostPort } from '@naru/component';
 import {
   apiserverPolicyFlags,
   DEFAULT_STORAGE_CLASS,
@@ -17,7 +18,7 @@ import { files } from '../spec/data-dir-layout.ts';
 import { HOST_NAME } from '../spec/host-name.ts';
 import { passedSettings } from '../spec/option-rows.ts';
 import type { ClusterOptions, EtcdOptions } from '../spec/options.ts';
-import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, portOffsets } from '../spec/ports.ts';
+import { ANY_ADDRESS, ANY_DUAL_STACK_ADDRESS, KUBE_PROXY_HEALTH_PORT, portOffsets } from '../spec/ports.ts';
 import {
   configure,
   flagValue,
@@ -258,10 +259,14 @@ function metricsServerProcess(base: Placement): ProcessSpec {
 
 function ingressProcess(base: Placement): ProcessSpec {
   const { portBase, listen, listenIpv6 } = base.options;
-  const { ingressAddress, publishedIngressPorts: published } = base;
+  const { nodes, ingressAddress, publishedIngressPorts: published } = base;
   const exposed = listen === ANY_ADDRESS || listen === LOOPBACK ? undefined : listen;
-  const extra = [exposed, listenIpv6].filter((each) => each !== undefined);
-  const at = (offset: number): string => `${base.bindAddresses.ingress}:${portBase + offset}`;
+  const isOnAll = listen === ANY_ADDRESS && published === undefined;
+  // Process pods could not bind port 80 of their own addresses beside a wildcard.
+  const wildcard = isOnAll && nodes.pods === 'containers' ? ANY_DUAL_STACK_ADDRESS : undefined;
+  const extra = [wildcard, exposed, listenIpv6].filter((each) => each !== undefined);
+  const own = isOnAll ? (nodes.identity?.address ?? ANY_ADDRESS) : (exposed ?? primaryOf(ingressAddress));
+  const at = (offset: number): string => formatHostPort({ host: base.bindAddresses.ingress, port: portBase + offset });
   const name = 'ingress';
   const flags = {
     'http-bind-address': at(portOffsets.ingressHttp),
@@ -271,7 +276,7 @@ function ingressProcess(base: Placement): ProcessSpec {
     ...(published === undefined
       ? {}
       : { 'published-http-port': String(published.http), 'published-https-port': String(published.https) }),
-    'publish-status-address': published === undefined ? (exposed ?? primaryOf(ingressAddress)) : LOOPBACK,
+    'publish-status-address': published === undefined ? own : LOOPBACK,
     'pod-network-address': ingressAddress,
     'reuse-port': 'true',
     'cluster-cidr': base.podCidr,

@@ -14,7 +14,7 @@ import { files } from '../spec/data-dir-layout.ts';
 import { identityFiles } from '../spec/join-options.ts';
 import { passedSettings } from '../spec/option-rows.ts';
 import type { ClusterOptions } from '../spec/options.ts';
-import { ANY_ADDRESS, portOffsets } from '../spec/ports.ts';
+import { ANY_ADDRESS, ANY_DUAL_STACK_ADDRESS, portOffsets } from '../spec/ports.ts';
 import { configure, withApiServers } from '../spec/process-spec.ts';
 import { exposedMembers, initialMembers, memberAt, remoteMembers } from '../spec/store-members.ts';
 import { describePlacement } from './control-plane-processes.ts';
@@ -75,7 +75,7 @@ export function placeCluster(options: SavedOptions): Placement {
     bindAddresses: {
       apiserver: distinct(...(listen === ANY_ADDRESS ? [listen] : [LOOPBACK, hostAddress, listen]), hostIpv6),
       clusterDns: distinct(advertiseAddress, hostAddress ?? LOOPBACK).join(),
-      ingress: listen === ANY_ADDRESS ? listen : LOOPBACK,
+      ingress: listen === ANY_ADDRESS ? ANY_DUAL_STACK_ADDRESS : LOOPBACK,
       metricsServer: LOOPBACK,
       health: LOOPBACK,
     },

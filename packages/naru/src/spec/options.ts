@@ -266,7 +266,7 @@ export const optionFlags = {
     check: (value) => (isIPv4(value) ? undefined : 'must be an IPv4 address'),
     type: 'string',
     description:
-      'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces. (default 0.0.0.0 with --host-node)',
+      'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces, where the ingress also serves IPv6. (default 0.0.0.0 with --host-node)',
   },
   'tls-san': {
     option: 'tlsSans',

@@ -25,6 +25,8 @@ export const monitoringPortOf = (server: string): number =>
   Number(new URL(server).port || 443) - portOffsets.apiserver + portOffsets.monitoring;
 
 export const ANY_ADDRESS = '0.0.0.0';
+/** All addresses of both IP families. */
+export const ANY_DUAL_STACK_ADDRESS = '::';
 
 /** Clusters whose port bases differ by a multiple of 100 below 6,200 get different blocks of 127.0.0.0/8. */
 export const PORTS_PER_CLUSTER = 100;
