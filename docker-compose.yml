@@ -15,6 +15,7 @@ x-options: &options
 
 x-ingress-options: &ingress-options
   NARU_INGRESS_PROXY: ${NARU_INGRESS_PROXY:-built-in}
+  NARU_TRUSTED_PROXIES: ${NARU_TRUSTED_PROXIES:-}
 
 x-base: &base
   environment: *options

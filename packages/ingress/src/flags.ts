@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
-import { dualStackProblem, splitDualStack } from '@naru/api';
+import { dualStackProblem, hostCidrOf, parseIp, splitDualStack } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags, servingCertificateFlags } from '@naru/client';
 import {
   invalidArgument,
@@ -89,6 +89,11 @@ export const flags = {
     default: 60_000,
     description: 'Timeout for the response headers of a backend, and between two reads of its response body.',
   },
+  'trusted-proxies': {
+    type: 'list',
+    description:
+      "CIDRs or IP addresses of proxies in front of this one. Their X-Forwarded-For and X-Forwarded-Proto give the client's address and scheme. By default, none.",
+  },
   'enable-external-name-services': {
     type: 'boolean',
     default: false,
@@ -168,6 +173,9 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
     podNetworkAddress,
     secondaryPodNetworkAddress: parseAddress('pod-network-address', podAddresses[1]),
     ingressClass: values['ingress-class'] === '' ? undefined : values['ingress-class'],
+    trustedProxies: (values['trusted-proxies'] ?? []).map((each) =>
+      parseCidrFlag('trusted-proxies', parseIp(each) === undefined ? each : hostCidrOf(each)),
+    ),
     timeoutMs: values['proxy-timeout'],
     externalNames: values['enable-external-name-services'] ? { allowedCidrs } : undefined,
     maxConnections: values['max-connections'],

@@ -68,6 +68,8 @@ interface Computed {
   readonly https: SharedPort;
   /** The tables of the Gateways' own ports, by Gateway key and port name; each is built at first use. */
   readonly tables: Map<string, HttpRouteTable>;
+  /** The addresses of the nodes and of the proxies' hosts, including loopback; undefined until the nodes are known. */
+  readonly hosts: ReadonlySet<string | undefined> | undefined;
 }
 
 /** Routes requests by Gateways and their routes, once the Gateway API CRDs are installed. */
@@ -212,6 +214,9 @@ export class GatewayRouting {
     return computed?.tables.get(key);
   }
 
+  /** Whether kube-proxy may forward any client of a Gateway's Service from this address. */
+  readonly hidesClients = (peer: string): boolean => this.#current()?.hosts?.has(peer) ?? true;
+
   /** The TLS Secret for an SNI server name on one port of a Gateway's own address. */
   ownSecretFor(gateway: string, port: GatewayPort, serverName: string): Secret | undefined {
     const key = this.tableOf(gateway, port)?.secretFor(serverName);
@@ -242,20 +247,23 @@ export class GatewayRouting {
     return this.#computed;
   }
 
+  #nodeAddresses(): readonly string[] | undefined {
+    const cache = this.#options.gatewayInformers.informer(nodes);
+    if (!cache.hasSynced) return undefined;
+    return cache.list().flatMap(({ status }) => (status?.addresses ?? []).map(({ address }) => address));
+  }
+
   /** See `ListenerInput.clusterRanges`. Until the nodes are known, the proxy's address counts as a node's. */
   #clusterRanges(): readonly Cidr[] | undefined {
-    const { gatewayInformers, podNetworkAddress, podCidrs } = this.#options;
+    const { podNetworkAddress, podCidrs } = this.#options;
     if (podNetworkAddress === undefined) return undefined;
-    const cache = gatewayInformers.informer(nodes);
-    const addresses = cache.hasSynced
-      ? cache.list().flatMap(({ status }) => (status?.addresses ?? []).map(({ address }) => address))
-      : [podNetworkAddress];
+    const addresses = this.#nodeAddresses() ?? [podNetworkAddress];
     if (!addresses.includes(podNetworkAddress)) return undefined;
     return [...podCidrs, ...addresses.flatMap((each) => parseCidr(hostCidrOf(each)) ?? [])];
   }
 
   #compute(): Computed {
-    const { gatewayInformers, informers, exposure, random } = this.#options;
+    const { gatewayInformers, informers, exposure, podNetworkAddress, random } = this.#options;
     const serviceCache = informers.informer(services);
     const routeKinds = (Object.keys(routeResources) as RouteKind[]).filter((kind) =>
       this.#started.has(gatewayInformers.informer(routeResources[kind])),
@@ -290,11 +298,13 @@ export class GatewayRouting {
     this.authorities.watch(
       [...plan.policies.values()].flatMap(({ ancestors, sources }) => (ancestors.size > 0 ? sources : [])),
     );
+    const ofNodes = this.#nodeAddresses();
     return {
       plan,
       http: new SharedPort(plan.gateways.values(), 'HTTP', random),
       https: new SharedPort(plan.gateways.values(), 'HTTPS', random),
       tables: new Map(),
+      hosts: ofNodes && new Set([...ofNodes, ...exposure().sharedAddresses, podNetworkAddress, '127.0.0.1', '::1']),
     };
   }
 }

@@ -1,4 +1,4 @@
-import { configMaps, secrets, type Cidr } from '@naru/api';
+import { configMaps, formatCidr, maskedCidr, secrets, type Cidr } from '@naru/api';
 import {
   connectComponent,
   newInstanceSlice,
@@ -33,7 +33,11 @@ import { hasListener, IngressListeners } from './ingress-listeners.ts';
 import { ProxyInstances, type ProxyDetails } from './instances.ts';
 import { IngressMetrics } from './metrics.ts';
 import { NativeProxy, type NativeProxyChoice } from './native/native-proxy.ts';
-import { MANAGED_BY as GATEWAY_MANAGED_BY, type GatewayPort } from './plan/gateway/gateway-service.ts';
+import {
+  MANAGED_BY as GATEWAY_MANAGED_BY,
+  standardHttpsPort,
+  type GatewayPort,
+} from './plan/gateway/gateway-service.ts';
 import {
   INGRESS_MANAGED_BY,
   ingressSliceLabels,
@@ -75,6 +79,8 @@ export interface IngressOptions {
   readonly ingressClass: string | undefined;
   /** Timeout for a backend's response headers, and between two reads of its response body. */
   readonly timeoutMs: number;
+  /** The proxies in front of this one whose X-Forwarded-For and X-Forwarded-Proto count. Default: none. */
+  readonly trustedProxies?: readonly Cidr[];
   /** Enables backends that are ExternalName Services. */
   readonly externalNames?: ExternalNameOptions | undefined;
   /** nginx or HAProxy, to serve the ports in front of the built-in proxy. */
@@ -162,7 +168,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   const localAddressFor = (host: string): string | undefined =>
     sourceAddressFor(host, podAddresses, options.podCidrs ?? []);
   const pools = cleanup.use(new EndpointPools({ clock, timeoutMs, localAddressFor }));
-  const { maxConnections = CONNECTIONS_MAX } = options;
+  const { maxConnections = CONNECTIONS_MAX, trustedProxies = [] } = options;
   const connectionLimit = new ConnectionLimit(maxConnections, logger);
   const native = cleanup.use(
     options.nativeProxy &&
@@ -172,6 +178,7 @@ export async function start(options: IngressOptions, environment: Environment): 
         maxConnections,
         reusePort,
         accessLog,
+        trustedProxies: trustedProxies.map((each) => formatCidr(maskedCidr(each))),
         timeoutMs,
         registry,
         clock,
@@ -188,7 +195,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   const sources = { routing, gateways, certificates };
   const sites = { http: sharedSite('http', sources), https: sharedSite('https', sources) };
   const metrics = new IngressMetrics(registry);
-  const ofProxies = { pools, limiter: new RequestLimiter(), metrics, random, logger, accessLog };
+  const ofProxies = { pools, limiter: new RequestLimiter(), metrics, random, logger, accessLog, trustedProxies };
   const certificateFor = (name: string): TlsMaterial | undefined => certificates.of(routing.secretFor(name));
   /** The standard ports of the process that this one replaces. */
   const inherited = new Set<string>();
@@ -251,11 +258,15 @@ export async function start(options: IngressOptions, environment: Environment): 
         get hasSynced() {
           return routing.hasSynced;
         },
-        match: (request) => gateways.tableOf(gateway, port)?.match(request),
+        match: (request) =>
+          gateways
+            .tableOf(gateway, request.isEncrypted === port.isEncrypted ? port : standardHttpsPort)
+            ?.match(request),
         endpoints: (backend) => routing.endpoints(backend),
         tlsClientFor: async (tls) => await routing.tlsClientFor(tls),
       };
-      const proxy = new IngressProxy({ ...ofProxies, routing: own, publicPort: port.port });
+      const { hidesClients } = gateways;
+      const proxy = new IngressProxy({ ...ofProxies, routing: own, publicPort: port.port, hidesClients });
       const address = { host, port: 0 };
       const site = gatewaySite(gateway, port, sources);
       // GRPCRoutes need HTTP/2 also without TLS.

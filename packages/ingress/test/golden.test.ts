@@ -52,6 +52,7 @@ const settings: Settings = {
   defaultCertificate: { file: 'default.pem', pem: '' },
   maxConnections: 16_384,
   reusePort: false,
+  trustedProxies: ['192.0.2.0/24', '2001:db8::/32'],
   accessLog: true,
 };
 

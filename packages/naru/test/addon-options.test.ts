@@ -13,6 +13,7 @@ await t.test('options that would have no effect, or break the nodes, are refused
   const cases: readonly [Partial<SavedOptions>, RegExp][] = [
     [{ runtime: 'hollow', ingressProxy: 'nginx' }, /needs the ingress, which does not run with hollow nodes/u],
     [{ disabledAddons: 'ingress', ingressProxy: 'haproxy' }, /does not run with --disable ingress/u],
+    [{ disabledAddons: 'ingress', trustedProxies: '10.0.0.0/8' }, /--trusted-proxies needs the ingress/u],
     [{ runtime: 'process', cni: 'none' }, /--cni none requires/u],
     [{ runtime: 'hollow', privateHostPaths: '/a' }, /--private-host-path applies only/u],
     [{ privateHostPaths: '/a,/srv/' }, /\/srv overlaps the data directory/u],

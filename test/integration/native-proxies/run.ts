@@ -9,6 +9,7 @@ const files = [
     'annotations',
     'protection',
     'restrictions',
+    'trusted-proxies',
     'backend-tls',
     'external-auth',
     'gateway',

@@ -31,6 +31,8 @@ export interface Settings {
   readonly defaultCertificate: Certificate;
   readonly maxConnections: number;
   readonly reusePort: boolean;
+  /** CIDRs without host bits. The requests of these peers go to the built-in proxy, which alone decides who the client is. */
+  readonly trustedProxies: readonly string[];
   /** Logs `request STATUS DURATION CLIENT LISTENER METHOD HOST URL` for requests that the built-in proxy does not see. */
   readonly accessLog: boolean;
 }

@@ -58,7 +58,7 @@ const targetOf = ({ name, paths }: NativeHost, site: number): string =>
 function frontend(
   { addresses, hosts, isEncrypted, publicPort }: NativeSite,
   i: number,
-  { accessLog, hidesAborts }: Settings,
+  { accessLog, hidesAborts, trustedProxies }: Settings,
 ): string {
   const alpn = hidesAborts ? 'http/1.1,h2' : 'h2,http/1.1';
   const tls = isEncrypted ? ` ssl crt-list ${i}-certificates.list alpn ${alpn}` : '';
@@ -75,6 +75,9 @@ function frontend(
     'x-forwarded-port':
       publicPort ?? (new Set(addresses.map(({ port }) => port)).size === 1 ? addresses[0]?.port : '%fp'),
   };
+  const hasTrusted = trustedProxies.length > 0;
+  const conditionOf = (header: string): string =>
+    hasTrusted && (header === 'x-forwarded-for' || header === 'x-forwarded-proto') ? ' unless trusted' : '';
   const host = 'req.fhdr(host),field(1,:),lower';
   const hasWildcards = hosts.some(({ name }) => name.startsWith('*'));
   const otherwise = hasWildcards
@@ -100,10 +103,17 @@ function frontend(
       `http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } !{ path,set-var(txn.path) -m reg '${AMBIGUOUS_PATH}' }`,
     '# Most requests have no header to drop, and are scanned only once.',
     `http-request set-var(txn.odd) bool(1) if { req.hdrs -m reg '(?m)^(?:upgrade|${droppedName}):' }`,
+    hasTrusted && [
+      "# The built-in proxy gets a trusted proxy's request with its headers, except for those that HAProxy vouches for.",
+      ...trustedProxies.map((each) => `acl trusted src ${each}`),
+      ...['unset-var(txn.to)', 'unset-var(txn.odd)', 'del-header x-real-ip', `del-header ${LISTENER_HEADER}`].map(
+        (action) => `http-request ${action} if trusted`,
+      ),
+    ],
     `http-request del-header '^(?:${droppedName})$' -m reg if { var(txn.odd) -m found }`,
     `http-request del-header upgrade if { var(txn.odd) -m found } { req.fhdr(upgrade) -m reg '${HTTP_UPGRADE}' }`,
     'http-request set-uri %[pathq] if !{ url_beg / } { fc_http_major 1 } { path_beg / }',
-    Object.entries(headers).map(([name, value]) => `http-request add-header ${name} ${value}`),
+    Object.entries(headers).map(([name, value]) => `http-request add-header ${name} ${value}${conditionOf(name)}`),
     '# To retry a request that was sent, HAProxy copies it, which costs over a quarter of the throughput.',
     'http-request disable-l7-retry unless { http_first_req } || { var(txn.to),in_table(changing) }',
     `http-response add-header server ${SERVER_NAME} unless { res.fhdr(server) -m found }`,

@@ -32,7 +32,7 @@ export interface NativeProxyChoice {
 
 type NativeProxyOptions = NativeProxyChoice &
   Pick<ListenerOptions, 'defaultCertificate' | 'clock' | 'logger'> &
-  Pick<Settings, 'maxConnections' | 'reusePort' | 'accessLog'> &
+  Pick<Settings, 'maxConnections' | 'reusePort' | 'accessLog' | 'trustedProxies'> &
   Omit<PlanOptions, 'unsupported'> & {
     /** Until then, the built-in proxy gets every request. */
     readonly hasSynced: () => boolean;
@@ -234,6 +234,7 @@ export class NativeProxy implements AsyncDisposable {
         reusePort,
         accessLog,
         account,
+        trustedProxies: this.#options.trustedProxies,
         backups: [...this.#backups.keys()],
         servesPlainHttp2: this.servesPlainHttp2,
         hidesAborts: this.#found.avoidsHttp2 !== undefined,

@@ -70,23 +70,30 @@ function podHeaders(sites: readonly NativeSite[]): string {
 const relayHeaders = { host: '$target_host', 'x-real-ip': '$remote_addr', ...listener };
 
 /** The part that all server blocks have in common. */
-const everyServer = joined(
-  '# A reload closes idle connections, even if a request is on its way. So clients are first asked to close theirs.',
-  block(`if (-f ${CLOSING_FILE})`, 'set $closing $close_if_http1;'),
-  block('if ($is_ambiguous_host)', RELAY),
-  `error_page ${RELAY_STATUS} = @relay;`,
-  block(
-    'location @relay',
-    'access_log off;',
-    'proxy_pass http://relay$request_uri;',
-    'proxy_method $request_method;',
-    setHeaders('proxy', { ...relayHeaders, te: '$http_te', connection: '$http_connection', upgrade: '$http_upgrade' }),
-    setHeaders('grpc', relayHeaders),
-    ['proxy', 'grpc'].map((module) => `${module}_next_upstream off;`),
-    `client_body_timeout ${FOREVER_MS}ms;`,
-    block('if ($is_grpc)', `grpc_pass unix:${RELAY_SOCKET};`),
-  ),
-);
+const everyServer = ({ trustedProxies }: Settings): string =>
+  joined(
+    '# A reload closes idle connections, even if a request is on its way. So clients are first asked to close theirs.',
+    block(`if (-f ${CLOSING_FILE})`, 'set $closing $close_if_http1;'),
+    block('if ($is_ambiguous_host)', RELAY),
+    trustedProxies.length > 0 && block('if ($is_trusted_proxy)', RELAY),
+    `error_page ${RELAY_STATUS} = @relay;`,
+    block(
+      'location @relay',
+      'access_log off;',
+      'proxy_pass http://relay$request_uri;',
+      'proxy_method $request_method;',
+      setHeaders('proxy', {
+        ...relayHeaders,
+        te: '$http_te',
+        connection: '$http_connection',
+        upgrade: '$http_upgrade',
+      }),
+      setHeaders('grpc', relayHeaders),
+      ['proxy', 'grpc'].map((module) => `${module}_next_upstream off;`),
+      `client_body_timeout ${FOREVER_MS}ms;`,
+      block('if ($is_grpc)', `grpc_pass unix:${RELAY_SOCKET};`),
+    ),
+  );
 
 const storage = joined(
   ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path temporary;`),
@@ -99,7 +106,7 @@ const storage = joined(
   'request_pool_size 8k;',
 );
 
-const clients = ({ servesPlainHttp2, accessLog }: Settings): string =>
+const clients = ({ servesPlainHttp2, accessLog, trustedProxies }: Settings): string =>
   joined(
     '# Clients',
     servesPlainHttp2 && 'http2 on;',
@@ -117,6 +124,11 @@ const clients = ({ servesPlainHttp2, accessLog }: Settings): string =>
     'default_type "text/plain; charset=utf-8";',
     'log_format naru "request $status ${request_time}s $remote_addr $server_addr:$server_port $request_method $host $request_uri";',
     `access_log ${accessLog ? '"" naru buffer=32k flush=100ms' : 'off'};`,
+    trustedProxies.length > 0 &&
+      block(
+        'geo $is_trusted_proxy',
+        trustedProxies.map((each) => `${each} 1;`),
+      ),
   );
 
 const map = (from: string, to: string, ...cases: readonly string[]): string => block(`map "${from}" ${to}`, cases);
@@ -234,7 +246,7 @@ function render(sites: readonly NativeSite[], settings: Settings): Record<string
   );
   return {
     'pod-headers.conf': `${podHeaders(sites)}\n`,
-    'server.conf': `${everyServer}\n`,
+    'server.conf': `${everyServer(settings)}\n`,
     'nginx.conf': `${config}\n`,
   };
 }

@@ -19,6 +19,8 @@ export interface Incoming {
   readonly response: ClientResponse;
   /** The client's IP address. */
   readonly client: string;
+  /** The connection's address: the client's, or that of a trusted proxy. */
+  readonly peer: string;
   /** Calls the listener when the response has closed, or at once if that has happened. */
   readonly onClose: (listener: () => void) => void;
 }
@@ -45,9 +47,9 @@ const newUnavailable = (): ProxyError =>
   new ProxyError(503, 'the Ingress cannot be served as configured; see its events');
 
 /** Checks the client's address, and returns the rules for which it must still authenticate. @throws ProxyError */
-export function requiredLogins({ protections = [] }: Route, client: string): readonly Protection[] {
+export function requiredLogins({ protections = [] }: Route, { client, peer }: Incoming): readonly Protection[] {
   return protections.filter((each) => {
-    const access = accessOf(each, client);
+    const access = accessOf(each, each.isForPeer === true ? peer : client);
     if (access === 'unavailable') throw newUnavailable();
     if (access === 'forbidden') throw new ProxyError(403, 'the client address is not allowed');
     return access === 'login';
@@ -176,10 +178,8 @@ export class AccessControl {
     });
   }
 
-  async #locate(
-    { server, ingressPort, authority, target }: ExternalAuth,
-    { request, client }: Incoming,
-  ): Promise<AuthTarget> {
+  async #locate({ server, ingressPort, authority, target }: ExternalAuth, incoming: Incoming): Promise<AuthTarget> {
+    const { request } = incoming;
     const { routing } = this.#options;
     const url = expandUrl(target, request);
     if (server !== undefined)
@@ -193,7 +193,7 @@ export class AccessControl {
       path,
       query: url.slice(path.length),
     });
-    if (route?.backend === undefined || requiredLogins(route, client).length > 0)
+    if (route?.backend === undefined || requiredLogins(route, incoming).length > 0)
       throw new ProxyError(503, 'the path of auth-url needs a rule of its own, without authentication');
     const { backend, filters, transport } = route;
     const endpoints = await routing.endpoints(backend);

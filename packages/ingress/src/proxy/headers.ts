@@ -1,11 +1,12 @@
 /** Decides which request and response headers the proxy forwards. */
 import { hopByHopHeaders, listMembers, type FieldList } from '@naru/component';
 import { encodePath } from '../plan/model/normal-url.ts';
-import type { RouteFilters } from '../plan/model/route.ts';
+import { schemeOf, type RouteFilters } from '../plan/model/route.ts';
+import { standardPorts } from '../plan/published-addresses.ts';
 import { modifyRequestHeaders, modifyResponseHeaders, rewriteUrl } from '../plan/request/filters.ts';
 import type { BackendRequest } from './backend.ts';
 import { checkField, SERVER_NAME, type ClientResponse } from './proxy-error.ts';
-import { bodyBytesOf, clientAddress, hostOf, listenerOf, type ClientRequest } from './request-target.ts';
+import { bodyBytesOf, clientAddress, forwardedOf, hostOf, listenerOf, type ClientRequest } from './request-target.ts';
 
 /** Fields by lowercase name. */
 export type FieldRecord = Record<string, string | string[]>;
@@ -59,9 +60,12 @@ export function forwardedRequest(request: ClientRequest, options: ForwardingOpti
   const client = clientAddress(request);
   headers.push('x-forwarded-for', client, 'x-real-ip', client, 'x-forwarded-host', host);
   const { isEncrypted, port } = listenerOf(request);
-  const scheme = isEncrypted ? 'https' : 'http';
+  const forwardedScheme = forwardedOf(request)?.scheme;
+  const scheme = schemeOf({ isEncrypted, forwardedScheme });
   headers.push('x-forwarded-proto', scheme, 'x-forwarded-scheme', scheme, 'x-scheme', scheme);
-  headers.push('x-forwarded-port', String(publicPort ?? port ?? ''));
+  // CDNs pass on their client's X-Forwarded-Port and X-Forwarded-Host, so those are never trusted.
+  const portInFront = forwardedScheme && (/:(\d{1,5})$/u.exec(host)?.[1] ?? standardPorts[forwardedScheme]);
+  headers.push('x-forwarded-port', String(portInFront ?? publicPort ?? port ?? ''));
   if (filters !== undefined) {
     url = checkedUrl(rewriteUrl(url, filters.urlRewrite?.path, filters.prefix));
     if (filters.requestHeaders.length > 0 || filters.urlRewrite?.hostname !== undefined) {

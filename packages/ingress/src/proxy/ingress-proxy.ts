@@ -1,9 +1,12 @@
 /** The reverse proxy: routes each client request and picks an endpoint for it. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Cidr } from '@naru/api';
 import { upgradeResponse, type Logger } from '@naru/component';
 import type { IngressMetrics } from '../metrics.ts';
+import { isInRanges } from '../plan/model/protection.ts';
 import type { Ports, RequestAttributes, Route } from '../plan/model/route.ts';
+import { readForwarded, redirectsInLoop } from '../plan/request/forwarded.ts';
 import type { RequestLimiter } from '../plan/request/request-limiter.ts';
 import { RetriableError } from './attempt.ts';
 import type { EndpointPools } from './endpoint-pools.ts';
@@ -11,7 +14,15 @@ import { Exchange } from './exchange.ts';
 import { TRIES_MAX } from './limits.ts';
 import { ProxyError, type ClientResponse } from './proxy-error.ts';
 import { RequestFilters, serviceNameOf, type Target } from './request-filters.ts';
-import { clientAddress, hostOf, listenerOf, resolveTarget, type ClientRequest } from './request-target.ts';
+import {
+  forwardedOf,
+  hostOf,
+  listenerOf,
+  peerAddress,
+  resolveTarget,
+  setForwarded,
+  type ClientRequest,
+} from './request-target.ts';
 import type { Routing } from './routing.ts';
 import { upgradeOffer } from './upgrade.ts';
 
@@ -29,6 +40,10 @@ interface IngressProxyOptions {
   readonly publicPort?: number | undefined;
   /** Becomes the `ports` of each request. */
   readonly ports?: (() => Ports) | undefined;
+  /** The proxies whose X-Forwarded-For and X-Forwarded-Proto count. Default: none. */
+  readonly trustedProxies?: readonly Cidr[] | undefined;
+  /** Whether kube-proxy may forward any client from this address. Such a peer is never trusted. */
+  readonly hidesClients?: (peer: string) => boolean;
 }
 
 interface Served {
@@ -74,11 +89,14 @@ export class IngressProxy {
 
   /** The error boundary of a request. */
   #serve(request: ClientRequest, response: ClientResponse, upgrade: string | undefined): void {
-    const { pools, publicPort, logger } = this.#options;
+    const { pools, publicPort, trustedProxies = [], hidesClients, logger } = this.#options;
     const exchange = new Exchange({ request, response, upgrade, pools, publicPort });
     // Read the client address early; it is unavailable after the connection closes.
-    const client = clientAddress(request);
+    const peer = peerAddress(request);
     const { isBackup = false } = listenerOf(request);
+    if (!isBackup && isInRanges(trustedProxies, peer) && hidesClients?.(peer) !== true)
+      setForwarded(request, readForwarded(peer, request.headers, trustedProxies));
+    const client = forwardedOf(request)?.client ?? peer;
     let route: Route | undefined;
     response.on('error', () => exchange.abort());
     response.once('close', () => {
@@ -101,12 +119,17 @@ export class IngressProxy {
       exchange.isClosed ? listener() : void response.once('close', listener);
     const serve = async (): Promise<void> => {
       const attributes = this.#attributesOf(request);
-      route = this.#options.routing.match(attributes);
+      const { routing } = this.#options;
+      route = routing.match(attributes);
+      // The redirect is meant to lead to the routes of a Gateway's HTTPS listener.
+      if (route !== undefined && redirectsInLoop(route, attributes))
+        route = routing.match({ ...attributes, isEncrypted: true });
       if (route === undefined) throw new ProxyError(404, 'no Ingress or HTTPRoute matches this host and path');
       const decided = this.#filters.apply(route, {
         request: attributes,
         response,
         client: isBackup ? '' : client,
+        peer: isBackup ? '' : peer,
         onClose,
       });
       const target = decided instanceof Promise ? await decided : decided;
@@ -138,7 +161,8 @@ export class IngressProxy {
     if (!this.#options.routing.hasSynced) throw new ProxyError(503, 'the ingress has not loaded its routes yet');
     const { method = 'GET', headers } = request;
     const { isEncrypted } = listenerOf(request);
-    return { method, host, path, query, headers, isEncrypted, ports: this.#options.ports?.() };
+    const forwardedScheme = forwardedOf(request)?.scheme;
+    return { method, host, path, query, headers, isEncrypted, forwardedScheme, ports: this.#options.ports?.() };
   }
 
   /** Forwards to successive endpoints, up to TRIES_MAX, while that fails with a RetriableError. */

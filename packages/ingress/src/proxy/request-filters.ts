@@ -1,6 +1,13 @@
 /** Everything that is decided between matching a route and forwarding a request, for Ingresses and Gateway routes alike. */
 import type { Protection } from '../plan/model/protection.ts';
-import type { BackendProtocol, Cors, Redirect, RequestAttributes, Route } from '../plan/model/route.ts';
+import {
+  schemeOf,
+  type BackendProtocol,
+  type Cors,
+  type Redirect,
+  type RequestAttributes,
+  type Route,
+} from '../plan/model/route.ts';
 import { expandUrl } from '../plan/model/url-template.ts';
 import { bySession, byAffinity, selectsCanary, sessionCookie, sessionOf } from '../plan/request/balancing.ts';
 import type { Endpoints } from '../plan/request/endpoints.ts';
@@ -50,7 +57,7 @@ export class RequestFilters {
    */
   apply(route: Route, incoming: Incoming): Target | undefined | Promise<Target> {
     if (route.refusal !== undefined) throw new ProxyError(route.refusal.status, route.refusal.message);
-    const logins = requiredLogins(route, incoming.client);
+    const logins = requiredLogins(route, incoming);
     if (redirect(route, logins, incoming) || answerCors(route.filters?.cors, incoming)) return undefined;
     checkRewrite(route, incoming.request);
     return (route.protections ?? route.canary ?? route.transport?.tls) === undefined
@@ -64,7 +71,7 @@ export class RequestFilters {
     const route = await this.#pick(main, incoming.request);
     if (route !== main) {
       this.#access.admit(route, incoming);
-      add.push(...(await this.#access.authenticate(requiredLogins(route, incoming.client), incoming)));
+      add.push(...(await this.#access.authenticate(requiredLogins(route, incoming), incoming)));
     }
     const target = { tls: await this.#access.tlsClientOf(route), ...(await this.#targetOf(route, incoming)) };
     // A client's copies are dropped also if its address has spared it the authentication.
@@ -115,7 +122,7 @@ export class RequestFilters {
       if (key !== sent)
         response.appendHeader(
           'set-cookie',
-          sessionCookie(affinity, { backend, key, isEncrypted: request.isEncrypted }),
+          sessionCookie(affinity, { backend, key, isEncrypted: schemeOf(request) === 'https' }),
         );
       return ordered;
     }
@@ -137,7 +144,7 @@ function redirect(
   { request, response }: Incoming,
 ): boolean {
   const needsHttps =
-    requiresHttps === true && !request.isEncrypted && (logins.length > 0 || !acmeChallenge.test(request.path));
+    requiresHttps === true && schemeOf(request) === 'http' && (logins.length > 0 || !acmeChallenge.test(request.path));
   const wanted: Redirect | undefined = needsHttps ? { scheme: 'https', statusCode: 308 } : filters?.redirect;
   if (wanted === undefined) return false;
   const location =

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { Http2Request } from '@naru/component/http2';
 import { forwardedPath } from '../plan/model/normal-url.ts';
+import type { Forwarded } from '../plan/request/forwarded.ts';
 import { ProxyError } from './proxy-error.ts';
 
 export type ClientRequest = IncomingMessage | Http2Request;
@@ -37,7 +38,7 @@ interface Arrival {
 
 const relayed = new WeakMap<ClientRequest, Arrival>();
 
-/** Marks a request that nginx or HAProxy has received on this listener. Its X-Real-IP header has the client's address. */
+/** Marks a request that nginx or HAProxy has received on this listener. Its X-Real-IP header has the peer's address. */
 export const trustForwarding = (request: ClientRequest, listener: Arrival): void => void relayed.set(request, listener);
 export const isRelayed = (request: ClientRequest): boolean => relayed.has(request);
 
@@ -46,7 +47,16 @@ export function listenerOf(request: ClientRequest): Arrival {
   return relayed.get(request) ?? { port: request.socket.localPort, isEncrypted: 'encrypted' in request.socket };
 }
 
-export function clientAddress(request: ClientRequest): string {
+const forwarded = new WeakMap<ClientRequest, Forwarded>();
+
+/** Marks a request that comes from a trusted proxy. */
+export const setForwarded = (request: ClientRequest, said: Forwarded): void => void forwarded.set(request, said);
+export const forwardedOf = (request: ClientRequest): Forwarded | undefined => forwarded.get(request);
+
+export const clientAddress = (request: ClientRequest): string => forwardedOf(request)?.client ?? peerAddress(request);
+
+/** The address that has connected to the listener. */
+export function peerAddress(request: ClientRequest): string {
   return unmapped(String((isRelayed(request) ? request.headers['x-real-ip'] : request.socket.remoteAddress) ?? ''));
 }
 

@@ -77,7 +77,7 @@ function foreignOptionProblems(options: SavedOptions, { ownOptions = [] }: Clust
 }
 
 function addonProblems(options: ClusterOptions): readonly Problem[] {
-  const { loadBalancerPool, ingressProxy, ipFamily } = options;
+  const { loadBalancerPool, ipFamily } = options;
   return [
     loadBalancerPool &&
       ipFamily === 'ipv6' &&
@@ -85,7 +85,7 @@ function addonProblems(options: ClusterOptions): readonly Problem[] {
     loadBalancerPool &&
       isDisabled('load-balancer', options) &&
       "--disable load-balancer cannot be used with a pool; remove it with --load-balancer-pool ''",
-    ingressProxy && isDisabled('ingress', options) && withoutIngress(ingressProxy, '--disable ingress'),
+    isDisabled('ingress', options) && withoutIngress(options, '--disable ingress'),
   ];
 }
 

@@ -10,6 +10,8 @@ import {
   isWildcardDns1123Subdomain,
   NODE_GROUP_SEPARATOR,
   NODE_GROUP_SYNTAX,
+  parseCidr,
+  parseIp,
   parseNodeGroup,
 } from '@naru/api';
 import type { FlagDefinition } from '@naru/component';
@@ -317,6 +319,14 @@ export const optionFlags = {
     values: ['built-in', 'nginx', 'haproxy'],
     description:
       'Proxy that carries the traffic of Ingresses and Gateways. nginx and haproxy are faster, and must be installed. (default built-in)',
+  },
+  'trusted-proxies': {
+    option: 'trustedProxies',
+    passTo: 'ingress.trusted-proxies',
+    type: 'list',
+    check: (value) => ((parseCidr(value) ?? parseIp(value)) ? undefined : 'must be a CIDR or an IP address'),
+    description:
+      "CIDRs or IP addresses of a tunnel, CDN or other proxy in front of the ingress. Their X-Forwarded-For and X-Forwarded-Proto give the client's address and scheme. Replaces the saved list. (default none)",
   },
   'private-host-path': {
     option: 'privateHostPaths',

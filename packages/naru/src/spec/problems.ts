@@ -1,6 +1,6 @@
 /** The parts of the rules for a start that several kinds of machine share. Pure. */
 import { UsageError } from '@naru/component';
-import type { EtcdOptions } from './options.ts';
+import type { ClusterOptions, EtcdOptions } from './options.ts';
 
 /** A rule's message if it is broken. */
 export type Problem = string | false | undefined;
@@ -8,8 +8,12 @@ export type Problem = string | false | undefined;
 export const EGRESS_NEEDS_CONTAINERD =
   "--egress requires --runtime containerd; the other runtimes already use the host's network";
 
-export const withoutIngress = (proxy: string, cause: string): string =>
-  `--ingress-proxy ${proxy} needs the ingress, which does not run with ${cause}; use --ingress-proxy built-in`;
+/** The problem with the ingress's options in a cluster that has no ingress. */
+export function withoutIngress({ ingressProxy, trustedProxies }: ClusterOptions, cause: string): Problem {
+  const reason = `needs the ingress, which does not run with ${cause}`;
+  if (ingressProxy) return `--ingress-proxy ${ingressProxy} ${reason}; use --ingress-proxy built-in`;
+  return trustedProxies && `--trusted-proxies ${reason}; remove it with --trusted-proxies ''`;
+}
 
 /** The first of etcd's URLs that only this host's network namespace reaches. */
 export const loopbackServerOf = (etcd: EtcdOptions | undefined): string | undefined =>

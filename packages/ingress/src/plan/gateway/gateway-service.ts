@@ -37,6 +37,9 @@ export interface GatewayPort {
   readonly isEncrypted: boolean;
 }
 
+/** Where a redirect to HTTPS leads. */
+export const standardHttpsPort: GatewayPort = { name: 'https-443', port: 443, isEncrypted: true };
+
 export function portsOf({ listeners }: PlannedGateway): readonly GatewayPort[] {
   const ports = listeners
     .filter(({ isDedicated }) => isDedicated)

@@ -137,7 +137,7 @@ function planListener(listener: Listener, context: Context): ListenerPlan {
     isServed,
     isShared,
     isDedicated: isAccepted && canDedicate,
-    protection: admitted && clusterRanges && { allow: [...clusterRanges, ...admitted] },
+    protection: admitted && clusterRanges && { allow: [...clusterRanges, ...admitted], isForPeer: true },
     secret: typeof certificate === 'string' ? certificate : undefined,
     attachments: new Map(),
   };

@@ -50,6 +50,8 @@ export interface Protection {
   readonly allow?: readonly Cidr[] | undefined;
   /** Takes precedence over `allow`. */
   readonly deny?: readonly Cidr[] | undefined;
+  /** Whether the ranges apply to the connection's address, even if that is a trusted proxy. */
+  readonly isForPeer?: boolean | undefined;
   readonly basicAuth?: BasicAuth | undefined;
   readonly externalAuth?: ExternalAuth | undefined;
   /** Whether an allowed address, a valid password or the server's approval is enough. By default, all are required. */

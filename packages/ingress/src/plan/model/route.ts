@@ -20,10 +20,17 @@ export interface RequestAttributes {
   readonly query: string;
   /** Keyed by lowercase header name. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
+  /** Whether the listener has TLS. */
   readonly isEncrypted: boolean;
+  /** The client's scheme, according to a trusted proxy. */
+  readonly forwardedScheme?: Scheme | undefined;
   /** The ports of the listener pair that received the request; default 80 and 443. */
   readonly ports?: Ports | undefined;
 }
+
+/** The scheme that the client has used. */
+export const schemeOf = (request: Pick<RequestAttributes, 'isEncrypted' | 'forwardedScheme'>): Scheme =>
+  request.forwardedScheme ?? (request.isEncrypted ? 'https' : 'http');
 
 export interface Backend {
   readonly namespace: string;

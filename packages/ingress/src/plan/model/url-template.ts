@@ -1,15 +1,14 @@
 /** URLs with nginx variables, as the annotations of ingress-nginx have them. */
 import { normalizeHost } from './normal-url.ts';
-import type { RequestAttributes } from './route.ts';
+import { schemeOf, type RequestAttributes } from './route.ts';
 
 type Value = (request: RequestAttributes) => string;
 
-const scheme: Value = ({ isEncrypted }) => (isEncrypted ? 'https' : 'http');
 const uri: Value = ({ path, query }) => path + query;
 
 const variables: ReadonlyMap<string, Value> = new Map<string, Value>([
-  ['scheme', scheme],
-  ['pass_access_scheme', scheme],
+  ['scheme', schemeOf],
+  ['pass_access_scheme', schemeOf],
   ['host', ({ host }) => normalizeHost(host)],
   ['http_host', ({ host }) => host],
   ['best_http_host', ({ host }) => host],

@@ -1,6 +1,13 @@
 /** Applies a route's filters: header modifiers, URL rewrites, redirects and CORS. */
 import { encodePath, pathAfterPrefix } from '../model/normal-url.ts';
-import type { Cors, PathModifier, Redirect, RequestAttributes, RouteFilters } from '../model/route.ts';
+import {
+  schemeOf,
+  type Cors,
+  type PathModifier,
+  type Redirect,
+  type RequestAttributes,
+  type RouteFilters,
+} from '../model/route.ts';
 
 /** Applies the request header modifiers and the hostname rewrite to a flat list of alternating names and values. */
 export function modifyRequestHeaders(pairs: readonly string[], filters: RouteFilters): string[] {
@@ -49,14 +56,16 @@ const wellKnownPorts: Readonly<Record<string, string>> = { http: '80', https: '4
 
 export function locationOf(
   { scheme, hostname, port, path }: Redirect,
-  request: Pick<RequestAttributes, 'host' | 'isEncrypted' | 'ports'> & { readonly url: string },
+  request: Pick<RequestAttributes, 'host' | 'isEncrypted' | 'forwardedScheme' | 'ports'> & { readonly url: string },
   prefix: string,
 ): string {
-  const own = request.isEncrypted ? 'https' : 'http';
+  const own = schemeOf(request);
   const protocol = scheme ?? own;
   const [, name = request.host, ownPort = ''] = /^(.*?)(?::(\d+))?$/u.exec(request.host) ?? [];
   // Without an explicit port, a change of scheme uses the port that serves the new scheme; otherwise the request's port is kept.
-  const served = protocol === 'https' ? request.ports?.https : request.ports?.http;
+  // The client of a proxy in front does not use this one's ports.
+  const ports = request.forwardedScheme === undefined ? request.ports : undefined;
+  const served = protocol === 'https' ? ports?.https : ports?.http;
   const wanted = String(port ?? (protocol === own ? ownPort : (served ?? '')));
   const suffix = wanted === '' || wanted === wellKnownPorts[protocol] ? '' : `:${wanted}`;
   return `${protocol}://${hostname ?? name}${suffix}${rewriteUrl(request.url, path, prefix)}`;

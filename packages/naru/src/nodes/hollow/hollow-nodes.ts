@@ -16,12 +16,12 @@ const PORTABLE_NODES_MAX = portOffsets.last - portOffsets.kubeletHealth + 1;
 const MANY_NODES = 10;
 
 function problems(options: ClusterOptions): readonly Problem[] {
-  const { ingressProxy, localVolumeDir } = options;
+  const { localVolumeDir } = options;
   const total = nodeCount(options);
   return [
     ...savedGroups(options).map((group) => typeof group === 'string' && `--node-group: ${group}`),
     total > HOLLOW_NODES_MAX && `a cluster has at most ${HOLLOW_NODES_MAX} nodes, not ${total}`,
-    ingressProxy && withoutIngress(ingressProxy, 'hollow nodes'),
+    withoutIngress(options, 'hollow nodes'),
     localVolumeDir && '--local-volume-dir cannot be used with hollow nodes, which store no volumes',
   ];
 }
