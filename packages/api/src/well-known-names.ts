@@ -6,6 +6,7 @@ export const wellKnownLabels = {
   arch: 'kubernetes.io/arch',
   zone: 'topology.kubernetes.io/zone',
   region: 'topology.kubernetes.io/region',
+  controlPlaneRole: 'node-role.kubernetes.io/control-plane',
   betaOs: 'beta.kubernetes.io/os',
   betaArch: 'beta.kubernetes.io/arch',
   betaInstanceType: 'beta.kubernetes.io/instance-type',

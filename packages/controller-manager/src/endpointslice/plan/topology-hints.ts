@@ -3,7 +3,7 @@ import { isConditionTrue, tryParseQuantity, wellKnownLabels, type Node, type Ser
 
 /** An endpoint may receive this much more than an even share of the traffic (upstream's value). */
 const OVERLOAD_MAX = 0.2;
-const controlPlaneLabels = ['node-role.kubernetes.io/control-plane', 'node-role.kubernetes.io/master'];
+const controlPlaneLabels = [wellKnownLabels.controlPlaneRole, 'node-role.kubernetes.io/master'];
 
 /** Whether an annotation asks for topology-aware routing. The deprecated annotation has precedence. */
 export function isTopologyAware({ metadata: { annotations = {} } }: Service): boolean {

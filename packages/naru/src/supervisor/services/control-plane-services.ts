@@ -31,6 +31,7 @@ import { supervisedProcesses } from './dashboard/supervised-processes.ts';
 import type { MachineServices, Patience, ReadyServices, SupervisedStore } from './machine-services.ts';
 import { monitoredControlPlane } from './monitoring/monitored-machine.ts';
 import { NodeRemover } from './nodes/node-remover.ts';
+import { labelOwnNode } from './nodes/role-label.ts';
 
 export function controlPlanePatience(controlPlane: ControlPlane, context: CommandContext): Patience {
   if ((controlPlane.options.machines?.others.length ?? 0) === 0)
@@ -57,7 +58,7 @@ export async function startWarnings(
   return found.filter((each) => each !== undefined);
 }
 
-/** Updates the add-ons' objects, and starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
+/** Updates the add-ons' objects and the Node's role, and starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
 async function observe(
   follower: MachineFollower,
   { supervisor, probe }: { readonly supervisor: Supervisor; readonly probe: HealthProbe },
@@ -70,6 +71,7 @@ async function observe(
   await using cleanup = new AsyncDisposableStack();
   cleanup.use(await removeDisabledAddons(controlPlane, context.print));
   await announceLocalRegistry(controlPlane, context.print);
+  cleanup.use(await labelOwnNode(controlPlane));
   let print = (_view: StoreView): void => undefined;
   // In the background, the output goes to a log file or to the journal.
   const isWatched = !isNotifying(context.env) && !fstatSync(process.stdout.fd).isFile();
