@@ -93,6 +93,11 @@ export async function ensureNetworkProgram(name: 'ufw' | 'wg' | 'wireguard-go'):
   return (await onPath(name)) ?? (await installDebian(name, name === 'wg' ? 'wireguard-tools' : name));
 }
 
+/** Let's Encrypt's test CA with its DNS server, and the ACME client lego. */
+export async function ensureAcme(): Promise<void> {
+  for (const name of ['pebble', 'lego']) if ((await onPath(name)) === undefined) await installDebian(name, name);
+}
+
 /** etcd's server, as an oracle. */
 export async function ensureEtcd(): Promise<string> {
   return (await onPath('etcd')) ?? (await installDebian('etcd', 'etcd-server'));
