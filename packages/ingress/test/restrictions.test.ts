@@ -120,6 +120,11 @@ await t.test('the annotations of other controllers keep an Ingress off plain HTT
     [`${traefik}.entrypoints`, 'web, websecure', 200],
     [`${traefik}.entrypoints`, 'intranet', 503],
     [`${traefik}.tls`, 'true', 308],
+    [`${traefik}.tls.certresolver`, 'letsencrypt', 308],
+    [`${traefik}.tls.domains.0.main`, 'example.com', 308],
+    [`${traefik}.tls.options`, 'default-mtls@kubernetescrd', 503],
+    [`${traefik}.pathmatcher`, 'PathPrefix', 200],
+    [`${traefik}.pathmatcher`, 'Path', 503],
     ['kubernetes.io/ingress.allow-http', 'false', 308],
     ['kubernetes.io/ingress.allow-http', 'true', 200],
     ['haproxy.org/ssl-redirect', 'true', 308],
@@ -135,6 +140,30 @@ await t.test('the annotations of other controllers keep an Ingress off plain HTT
   for (const [i, [key, value, status]] of cases.entries())
     t.equal((await fixture.get(`foreign-${i}`)).status, status, `${key}: ${value}`);
   t.equal(await outcome('foreign-0', '/', { tls: true }), 'app');
+});
+
+await t.test("an Ingress with Traefik's middleware refuses every path that Traefik would give it", async (t) => {
+  const traefik = 'traefik.ingress.kubernetes.io/router';
+  const middleware = { [`${traefik}.middlewares`]: 'default-login@kubernetescrd' };
+  await expose('press', {}, { '/': 'app', '/wp-login-help': 'other' });
+  await fixture.apply('press-login', { rules: [rule('press', { '/wp-login': 'app', '/ops/': 'app' })] }, middleware);
+  const expected = { '/': 'app', '/wp-login': 503, '/wp-login.php': 503, '/wp-login-help': 'other', '/opsx': 'app' };
+  t.same(await outcomes('press', expected), expected);
+  await expose('wiki', {});
+  await fixture.apply(
+    'wiki-admin',
+    { rules: [rule('wiki', { 'ImplementationSpecific /(admin|setup)': 'app' })] },
+    { ...middleware, [`${traefik}.pathmatcher`]: 'PathRegexp' },
+  );
+  t.equal(await outcome('wiki', '/setup'), 503);
+});
+
+await t.test("Traefik's certificate resolver is reported as ignored", async (t) => {
+  const annotations = { 'traefik.ingress.kubernetes.io/router.tls.certresolver': 'letsencrypt' };
+  t.match(settingsOf({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata: { annotations } }), {
+    forwarding: { httpsRedirect: 'always' },
+    warnings: [{ reason: 'UnsupportedAnnotation', message: containing('router.tls.certresolver') }],
+  });
 });
 
 await t.test('redirects answer instead of the backend', async (t) => {

@@ -27,8 +27,8 @@ export interface IngressRule {
   /** Undefined if the backend is not a Service. */
   readonly backend: Backend | undefined;
   readonly protection: Protection | undefined;
-  /** How ingress-nginx reads the path, if that covers more requests than the path's type does in Kubernetes. */
-  readonly nginxMatch?: PathMatch | undefined;
+  /** How ingress-nginx or Traefik reads the path, if that covers more requests than the path's type does in Kubernetes. */
+  readonly widerMatch?: PathMatch | undefined;
   readonly redirect?: Redirect | undefined;
 }
 
@@ -134,8 +134,12 @@ function parseSpec({ object, settings, inheritedRegexHosts }: Base): Omit<Ingres
       const match = isRegex ? regexMatch({ path, pathType }, sizes) : literalMatch({ path, pathType });
       if (typeof match !== 'string') {
         const differs = isBesideExpression && (!isRegex || pathType === 'Exact');
-        const nginxMatch = differs ? regexMatch({ path, pathType: '' }, nginxSizes) : undefined;
-        rules.push({ ...rule, match, nginxMatch: typeof nginxMatch === 'string' ? undefined : nginxMatch });
+        const inNginx = differs ? regexMatch({ path, pathType: '' }, nginxSizes) : undefined;
+        const inTraefik =
+          settings.hasStringPrefixes === true && pathType === 'Prefix'
+            ? literalMatch({ path, pathType: 'ImplementationSpecific' })
+            : undefined;
+        rules.push({ ...rule, match, widerMatch: typeof inNginx === 'object' ? inNginx : inTraefik });
         continue;
       }
       // Skipping a protected path would hand its requests to a rule without protection.

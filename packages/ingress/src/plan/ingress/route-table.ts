@@ -29,7 +29,7 @@ interface Entry {
 
 interface Host {
   readonly paths: PathTable<Entry>;
-  /** The same rules as a backend or ingress-nginx may read them; set only if one of them is protected. */
+  /** The same rules as a backend or another controller may read them; set only if one of them is protected. */
   readings?: readonly PathTable<Entry>[];
 }
 
@@ -231,10 +231,10 @@ export class RouteTable {
         }
         return table;
       };
-      const differsInNginx = entries.some(({ rule }) => rule.nginxMatch !== undefined);
+      const hasWiderMatch = entries.some(({ rule }) => rule.widerMatch !== undefined);
       host.readings = [
         tableOf(({ match }) => match),
-        ...(differsInNginx ? [tableOf(({ match, nginxMatch = match }) => nginxMatch)] : []),
+        ...(hasWiderMatch ? [tableOf(({ match, widerMatch = match }) => widerMatch)] : []),
       ];
     }
   }

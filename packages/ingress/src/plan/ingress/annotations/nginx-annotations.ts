@@ -39,6 +39,8 @@ export interface IngressSettings {
   readonly protection?: Protection | undefined;
   /** Whether the other Ingresses of its hosts are unavailable too. */
   readonly closesHosts?: boolean | undefined;
+  /** Whether its protection also covers the paths that continue the last segment of a `Prefix` path. */
+  readonly hasStringPrefixes?: boolean | undefined;
   readonly affinity?: CookieAffinity | undefined;
   readonly canary?: CanaryRule | undefined;
   readonly warnings: readonly Warning[];
@@ -93,7 +95,7 @@ export function settingsOf(ingress: Ingress): IngressSettings {
   const affinity = readAffinity(reader);
   const canary = readCanary(reader);
   const protection = readProtection(reader, ingress);
-  const { warnings, unavailable, isHttpsOnly } = judgeUnread(reader.unread());
+  const { warnings, unavailable, isHttpsOnly, hasStringPrefixes } = judgeUnread(reader.unread());
   const isUnavailable = reader.isUnavailable || unavailable !== undefined;
   return {
     forwarding: isHttpsOnly ? { ...forwarding, httpsRedirect: 'always' } : forwarding,
@@ -102,6 +104,7 @@ export function settingsOf(ingress: Ingress): IngressSettings {
     canary,
     protection: isUnavailable ? { isUnavailable } : protection,
     closesHosts: unavailable === 'hosts',
+    hasStringPrefixes,
     warnings: [...reader.warnings, ...warnings],
   };
 }

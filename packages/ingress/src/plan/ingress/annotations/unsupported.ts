@@ -49,7 +49,8 @@ const httpsOnlyNames =
   /^(?:(?:force-)?ssl-redirect|redirect-to-https|http-to-https|force-https|redirect-entry-point|router\.tls)$/u;
 
 type Annotation = readonly [key: string, value: string];
-type Verdict = Exclude<Treatment, 'implemented'> | 'https-only' | 'not-an-instruction';
+/** `implies-https`: the annotation makes the Ingress HTTPS-only, but what it asks for beyond that is ignored. */
+type Verdict = Exclude<Treatment, 'implemented'> | 'https-only' | 'implies-https' | 'not-an-instruction';
 
 const isOff = (value: string): boolean => /^(?:false|off|none|disabled|)$/u.test(value);
 const mayRestrict = (name: string): boolean => protectionNames.some((each) => each.test(name));
@@ -73,6 +74,10 @@ function ofOtherController(name: string, value: string): Verdict {
   if (name === 'ingress.allow-http') return value === 'false' ? 'https-only' : 'ignored';
   if (isOff(value)) return 'ignored';
   if (httpsOnlyNames.test(name)) return 'https-only';
+  // Any TLS setting turns off a Traefik router's plain HTTP.
+  if (name.startsWith('router.tls.') && !mayRestrict(name)) return 'implies-https';
+  // `Path` matches less than a prefix. The requests that `PathRegexp` would match may reach any other Ingress of the host.
+  if (name === 'router.pathmatcher' && value !== 'pathprefix') return value === 'path' ? 'refused' : 'refused-for-host';
   if (name === 'listen-ports') return value.includes('"http"') ? 'ignored' : 'https-only';
   if (name === 'insecure-termination') return value === 'allow' ? 'ignored' : 'https-only';
   if (/^(?:router\.entrypoints|frontend-entry-points|protocols)$/u.test(name)) {
@@ -98,11 +103,14 @@ export interface UnreadAnnotations {
   /** Whether the Ingress, or every Ingress of its hosts, must answer 503. */
   readonly unavailable: 'ingress' | 'hosts' | undefined;
   readonly isHttpsOnly: boolean;
+  /** Whether the 503 must cover what Traefik takes a `Prefix` path for: any path that starts with it, such as /admin.php for /admin. */
+  readonly hasStringPrefixes: boolean;
 }
 
 export function judgeUnread(unread: readonly Annotation[]): UnreadAnnotations {
   const groups = Object.groupBy(unread, verdictOf);
-  const { ignored, 'refused-for-host': ofHost = [] } = groups;
+  const { 'implies-https': ofTls = [], 'refused-for-host': ofHost = [] } = groups;
+  const ignored = [...(groups.ignored ?? []), ...ofTls];
   const refused = [...(groups.refused ?? []), ...ofHost];
   const keys = (entries: readonly Annotation[]): string =>
     entries
@@ -115,11 +123,16 @@ export function judgeUnread(unread: readonly Annotation[]): UnreadAnnotations {
       reason: 'UnsupportedProtection',
       message: `Requests get 503 because naru does not implement annotations that may restrict access. Remove them to serve the Ingress without them: ${keys(refused)}`,
     });
-  if (ignored !== undefined)
+  if (ignored.length > 0)
     warnings.push({
       reason: 'UnsupportedAnnotation',
       message: `Ignoring annotations that naru does not implement, or whose feature is not enabled on this Ingress: ${keys(ignored)}`,
     });
   const unavailable = ofHost.length > 0 ? 'hosts' : refused.length > 0 ? 'ingress' : undefined;
-  return { warnings, unavailable, isHttpsOnly: groups['https-only'] !== undefined };
+  return {
+    warnings,
+    unavailable,
+    isHttpsOnly: groups['https-only'] !== undefined || ofTls.length > 0,
+    hasStringPrefixes: refused.some(([key]) => key.startsWith('traefik.')),
+  };
 }
