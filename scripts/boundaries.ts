@@ -111,6 +111,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'plan/ingress',
     'plan/gateway',
     'plan/published-addresses.ts',
+    'plan/load-balancer.ts',
     'metrics.ts',
     'named-objects.ts',
     'basic-auth',

@@ -21,6 +21,8 @@ export interface InstanceSliceOptions {
   readonly instance: { readonly id: string; readonly address: string };
   /** The instance's address in the other IP family, if this slice is for that one. */
   readonly secondaryAddress?: string | undefined;
+  /** The node that has the instance's address, if any. */
+  readonly nodeName?: string | undefined;
   readonly ports: NonNullable<EndpointSlice['ports']>;
 }
 
@@ -32,7 +34,7 @@ export function sliceSuffixOf(address: string): string {
 
 /** The name depends on the address, so that a restarted instance takes over the slice. */
 export function newInstanceSlice(options: InstanceSliceOptions): EndpointSlice {
-  const { service, managedBy, labels, instance, secondaryAddress, ports } = options;
+  const { service, managedBy, labels, instance, secondaryAddress, nodeName, ports } = options;
   const address = secondaryAddress ?? instance.address;
   const infix = secondaryAddress === undefined ? '' : `-${familyOf(address).toLowerCase()}`;
   const { name = '' } = service.metadata;
@@ -46,7 +48,7 @@ export function newInstanceSlice(options: InstanceSliceOptions): EndpointSlice {
       annotations: { [INSTANCE_ANNOTATION]: instance.id },
     },
     addressType: familyOf(address),
-    endpoints: [{ addresses: [address], conditions: { ready: true } }],
+    endpoints: [{ addresses: [address], conditions: { ready: true }, ...(nodeName !== undefined && { nodeName }) }],
     ports,
   };
 }

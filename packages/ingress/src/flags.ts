@@ -60,6 +60,11 @@ export const flags = {
     description:
       'IP address at which pods reach this proxy, at most one per IP family. It is served like --extra-bind-addresses, added to the status, and published as the Service kube-system/naru-ingress, by which NetworkPolicies select the proxy. With --publish-status-address, each Gateway also gets a Service that leads here.',
   },
+  'node-name': {
+    type: 'string',
+    description:
+      'Name of the node that has --pod-network-address, if any. The proxy then is an endpoint of the LoadBalancer Service kube-system/naru-ingress-lb, and new Services of Gateways get externalTrafficPolicy Local.',
+  },
   'cluster-cidr': {
     type: 'list',
     description:
@@ -171,6 +176,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
     publishedHttpsPort: values['published-https-port'],
     podCidrs: (values['cluster-cidr'] ?? []).map((each) => parseCidrFlag('cluster-cidr', each)),
     podNetworkAddress,
+    nodeName: values['node-name'] || undefined,
     secondaryPodNetworkAddress: parseAddress('pod-network-address', podAddresses[1]),
     ingressClass: values['ingress-class'] === '' ? undefined : values['ingress-class'],
     trustedProxies: (values['trusted-proxies'] ?? []).map((each) =>

@@ -57,6 +57,8 @@ interface GatewayAddressesOptions {
   readonly instances: ProxyInstances;
   /** The IP address at which pods and kube-proxy reach the listeners. */
   readonly podNetworkAddress: string;
+  /** The node that has this address, if any. */
+  readonly nodeName: string | undefined;
 }
 
 /**
@@ -113,7 +115,7 @@ export class GatewayAddresses {
     planned: PlannedGateway | undefined,
     signal: AbortSignal,
   ): Promise<OwnAddress | undefined> {
-    const { client, listeners, instances, podNetworkAddress } = this.#options;
+    const { client, listeners, instances, podNetworkAddress, nodeName } = this.#options;
     const namespace = namespaceOf(gateway);
     const options = { namespace, signal };
     const ports = planned === undefined ? [] : portsOf(planned);
@@ -135,6 +137,7 @@ export class GatewayAddresses {
         client.delete(services, metadata.name, { ...options, body: { preconditions: { uid: metadata.uid } } }),
       );
     if (planned === undefined || !needsService) return undefined;
+    const proxy = { isOnNode: nodeName !== undefined };
     const pending = (message: string): OwnAddress => ({ address: undefined, message });
     if (isBeingDeleted(gateway)) return pending('the Gateway is being deleted');
     if (service === undefined) {
@@ -145,10 +148,10 @@ export class GatewayAddresses {
       if (name === undefined) return pending(`other Services have the names ${names.join(' and ')}`);
       if (this.#services.get(namespace, name) !== undefined)
         return pending(`waiting for the deletion of Service ${name}, which belongs to a deleted Gateway`);
-      const wanted = withGatewayFields(newService(gateway, name, podNetworkAddress), planned);
+      const wanted = withGatewayFields(newService(gateway, name, podNetworkAddress), planned, proxy);
       service = await client.create(services, wanted, options);
     } else if (ports.length > 0) {
-      const wanted = withGatewayFields(service, planned);
+      const wanted = withGatewayFields(service, planned, proxy);
       if (!equalJson(wanted, service)) service = await client.update(services, wanted, options);
     }
     if (isBeingDeleted(service)) return pending(`Service ${service.metadata.name} is being deleted`);
@@ -180,13 +183,14 @@ export class GatewayAddresses {
     localPorts: ReadonlyMap<string, number>,
     signal: AbortSignal,
   ): Promise<void> {
-    const { client, instances } = this.#options;
+    const { client, instances, nodeName } = this.#options;
     const options = { namespace: namespaceOf(service), signal };
     const wanted = newInstanceSlice({
       service,
       namePrefix: slicePrefixOf(service),
       managedBy: MANAGED_BY,
       instance: instances,
+      nodeName,
       ports: [...localPorts].map(([name, port]) => ({ name, port, protocol: 'TCP' })),
     });
     const slice = this.#slices.get(options.namespace, wanted.metadata.name ?? '');

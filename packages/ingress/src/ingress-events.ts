@@ -1,9 +1,10 @@
-import { endpointSlices, ingressClasses, ingresses, services, type Ingress, type Stored } from '@naru/api';
+import { endpointSlices, ingressClasses, ingresses, services, type Stored } from '@naru/api';
 import { Controller, EventRecorder, type Client, type InformerFactory } from '@naru/client';
 import type { Clock, Logger, Registry } from '@naru/component';
 import type { BackendCertificates } from './backend-certificates.ts';
 import type { BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import type { ClusterRouting } from './cluster-routing.ts';
+import type { IngressLoadBalancer } from './ingress-load-balancer.ts';
 import type { ProxyInstances } from './instances.ts';
 import { classNameOf, missingClassWarning } from './plan/ingress/ingress-class.ts';
 import type { IngressRules } from './plan/ingress/ingress-rules.ts';
@@ -22,6 +23,7 @@ interface IngressEventsOptions {
   readonly routing: ClusterRouting;
   readonly authenticator: BasicAuthenticator;
   readonly backendSecrets: BackendCertificates;
+  readonly loadBalancer: IngressLoadBalancer;
   /** Only the leader reports. Undefined if this proxy has no address to register. */
   readonly instances: ProxyInstances | undefined;
   /** The IngressClass that this controller creates; its absence is temporary. */
@@ -31,7 +33,7 @@ interface IngressEventsOptions {
   readonly clock: Clock;
 }
 
-/** Reports the errors of each Ingress as Warning events. */
+/** Reports the errors of each Ingress, and of the ingress's LoadBalancer Service, as Warning events. */
 export class IngressEvents implements AsyncDisposable {
   readonly #options: IngressEventsOptions;
   readonly #controller: Controller;
@@ -95,8 +97,8 @@ export class IngressEvents implements AsyncDisposable {
     return { requeueAfterMs: REPEAT_MS / 6 };
   }
 
-  #warnings(): (readonly [Stored<Ingress>, readonly Warning[]])[] {
-    const { informers, routing, ingressClass } = this.#options;
+  #warnings(): (readonly [Stored, readonly Warning[]])[] {
+    const { informers, routing, loadBalancer, ingressClass } = this.#options;
     const { table } = routing;
     const classes = informers.informer(ingressClasses).list();
     const unserved = informers
@@ -109,7 +111,10 @@ export class IngressEvents implements AsyncDisposable {
     const served = table.ingresses.map(
       (each) => [each.object, [...this.#referenceWarnings(each), ...table.warningsOf(each)]] as const,
     );
-    return [...unserved, ...served];
+    const { service, problem } = loadBalancer;
+    if (service === undefined || problem === undefined) return [...unserved, ...served];
+    const message = `The ingress does not serve this Service: ${problem}`;
+    return [...unserved, ...served, [service, [{ reason: 'InvalidLoadBalancer', message }]]];
   }
 
   /** The problems of the Secrets, the authentication server and the Services that an Ingress refers to. */

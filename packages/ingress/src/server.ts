@@ -30,6 +30,7 @@ import { GatewayListeners } from './gateway-listeners.ts';
 import { GatewayRouting } from './gateway-routing.ts';
 import { IngressEvents } from './ingress-events.ts';
 import { hasListener, IngressListeners } from './ingress-listeners.ts';
+import { IngressLoadBalancer } from './ingress-load-balancer.ts';
 import { ProxyInstances, type ProxyDetails } from './instances.ts';
 import { IngressMetrics } from './metrics.ts';
 import { NativeProxy, type NativeProxyChoice } from './native/native-proxy.ts';
@@ -73,6 +74,8 @@ export interface IngressOptions {
   readonly podNetworkAddress?: string | undefined;
   /** The same in the other IP family. The Services of Gateways have only the family of `podNetworkAddress`. */
   readonly secondaryPodNetworkAddress?: string | undefined;
+  /** The node that has `podNetworkAddress`, if any. Load balancers lead to the proxy only there with the client's address. */
+  readonly nodeName?: string | undefined;
   /** Connections to backends in these ranges come from the pod network address. */
   readonly podCidrs?: readonly Cidr[];
   /** Name of the IngressClass and the GatewayClass to create if missing; undefined creates neither. */
@@ -105,7 +108,16 @@ export interface RunningIngress extends Component {
 /** Starts the ingress controller. Resolves once it listens. Unless it shares its ports, that is before the informers have synced. */
 export async function start(options: IngressOptions, environment: Environment): Promise<RunningIngress> {
   const { clock, random, logger, signal } = environment;
-  const { api, timeoutMs, accessLog, publishAddress, podNetworkAddress, ingressClass, reusePort = false } = options;
+  const {
+    api,
+    timeoutMs,
+    accessLog,
+    publishAddress,
+    podNetworkAddress,
+    nodeName,
+    ingressClass,
+    reusePort = false,
+  } = options;
   const podAddresses = distinct([podNetworkAddress, options.secondaryPodNetworkAddress]);
   const subject = { commonName: 'naru ingress', dnsNames: ['ingress.local'] };
   const defaultCertificate =
@@ -162,7 +174,8 @@ export async function start(options: IngressOptions, environment: Environment): 
   const backendSecrets = cleanup.use(new BackendCertificates(secrets, ofWatches));
   const externalNames = options.externalNames && new ExternalNames(options.externalNames, clock);
   const routing = new ClusterRouting({ informers, gateways, authenticator, backendSecrets, externalNames });
-  const ofEvents = { ...dependencies, routing, authenticator, backendSecrets, instances };
+  const loadBalancer = new IngressLoadBalancer(informers);
+  const ofEvents = { ...dependencies, routing, authenticator, backendSecrets, loadBalancer, instances };
   const createdClass = publishAddress === undefined ? undefined : ingressClass;
   cleanup.use(new IngressEvents({ ...ofEvents, ingressClass: createdClass })).start(stop.signal);
   const localAddressFor = (host: string): string | undefined =>
@@ -239,8 +252,8 @@ export async function start(options: IngressOptions, environment: Environment): 
             ...dependencies,
             instances,
             service,
-            slice: () =>
-              podAddresses.map((address, i) =>
+            slice: () => [
+              ...podAddresses.map((address, i) =>
                 newInstanceSlice({
                   ...ofSlice,
                   instance: instances,
@@ -248,10 +261,17 @@ export async function start(options: IngressOptions, environment: Environment): 
                   ports: slicePortsOf(listeners.portsAt(address)),
                 }),
               ),
+              ...loadBalancer.slicesOf(
+                instances,
+                podAddresses.map((ip) => ({ ip, ports: listeners.portsAt(ip) })),
+                nodeName,
+              ),
+            ],
             managers: [INGRESS_MANAGED_BY, GATEWAY_MANAGED_BY],
             yieldsToSelector: false,
           }),
         );
+  loadBalancer.onServiceChange(() => publisher?.requeue());
   const gatewayListeners = (host: string): GatewayListeners => {
     const open = async (gateway: string, port: GatewayPort): Promise<Listener> => {
       const own: Routing = {
@@ -296,7 +316,14 @@ export async function start(options: IngressOptions, environment: Environment): 
       if (listeners.standardPorts.length > before) instances.requeue();
       return isComplete;
     };
-    const writer = new StatusWriter({ ...dependencies, routing, instances, openStandardPorts, ingressClass });
+    const writer = new StatusWriter({
+      ...dependencies,
+      routing,
+      instances,
+      loadBalancer,
+      openStandardPorts,
+      ingressClass,
+    });
     const addresses =
       sockets === undefined || podNetworkAddress === undefined
         ? undefined
@@ -307,6 +334,7 @@ export async function start(options: IngressOptions, environment: Environment): 
             instances,
             listeners: sockets,
             podNetworkAddress,
+            nodeName,
           });
     const ofGateways = { client, gatewayInformers, routing: gateways, addresses, instances, logger, clock, registry };
     const controller = new GatewayController({ ...ofGateways, gatewayClass: ingressClass });

@@ -13,6 +13,7 @@ import {
 import { Controller, ignoreErrors, withoutManagedFields, type Client, type InformerFactory } from '@naru/client';
 import type { Clock, Logger, Registry } from '@naru/component';
 import type { ClusterRouting } from './cluster-routing.ts';
+import type { IngressLoadBalancer } from './ingress-load-balancer.ts';
 import type { ProxyInstances } from './instances.ts';
 import { newIngressClass } from './plan/ingress/ingress-class.ts';
 import { loadBalancerStatus } from './plan/published-addresses.ts';
@@ -61,6 +62,8 @@ interface StatusWriterOptions {
   readonly informers: InformerFactory;
   readonly routing: ClusterRouting;
   readonly instances: Pick<ProxyInstances, 'isLeader' | 'published' | 'onChange'>;
+  /** Its addresses replace those of the proxies. */
+  readonly loadBalancer: Pick<IngressLoadBalancer, 'service' | 'published' | 'onChange'>;
   /** Tries to bind ports 80 and 443. Resolves with false if that should be retried. */
   readonly openStandardPorts: () => Promise<boolean>;
   /** Name of the IngressClass to create if it is missing; undefined creates none. */
@@ -95,6 +98,7 @@ export class StatusWriter implements AsyncDisposable {
     informers.informer(ingresses).addHandlers(handlers);
     informers.informer(ingressClasses).addHandlers(handlers);
     options.instances.onChange(changed);
+    options.loadBalancer.onChange(changed);
   }
 
   start(signal: AbortSignal): void {
@@ -136,7 +140,8 @@ export class StatusWriter implements AsyncDisposable {
   }
 
   async #reconcile(signal: AbortSignal): Promise<void> {
-    const { client, informers, routing, instances, ingressClass } = this.#options;
+    const { client, informers, routing, instances, loadBalancer, ingressClass } = this.#options;
+    if (loadBalancer.service !== undefined) await this.#bindIfDue();
     if (
       instances.isLeader &&
       ingressClass !== undefined &&
@@ -151,7 +156,8 @@ export class StatusWriter implements AsyncDisposable {
     // A listener on port 80 of any address keeps the host's other programs from binding 0.0.0.0:80, so wait for an Ingress.
     if (own.size > 0) await this.#bindIfDue();
     if (!instances.isLeader) return this.#outdated.clear();
-    const published = loadBalancerStatus(instances.published);
+    const balanced = loadBalancer.published;
+    const published = loadBalancerStatus(balanced.length > 0 ? balanced : instances.published);
     const outdated = [...own].filter(({ status }) => !equalJson(status?.loadBalancer, published));
     const failures: unknown[] = [];
     for (const each of this.#due([...outdated, ...formerlyOwn])) {

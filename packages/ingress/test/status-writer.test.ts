@@ -20,6 +20,7 @@ await t.test('status is written after a quiet period, or after the maximum delay
     } as never,
     routing: { own: () => [ingress] } as never,
     instances: { isLeader: true, published: [{ ip: '127.0.0.1', ports: { http: 80 } }], onChange: () => undefined },
+    loadBalancer: { service: undefined, published: [], onChange: () => undefined },
     openStandardPorts: async () => ++binds === 2,
     ingressClass: undefined,
     logger: silentLogger(),

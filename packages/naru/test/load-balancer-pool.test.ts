@@ -1,5 +1,6 @@
 import t from '@naru/testkit/tap';
 import { parseCidr, type Cidr } from '@naru/api';
+import { poolRules } from '../src/host/network/own-ports.ts';
 import { describeCluster, placeCluster } from '../src/machine/describe-machine.ts';
 import { checkedPool } from '../src/machine/load-balancer-pool.ts';
 import type { SavedOptions } from '../src/machine/saved-options.ts';
@@ -16,6 +17,17 @@ await t.test('a valid pool is saved without the network and broadcast addresses'
   t.equal(check('192.0.2.64/28, 192.0.2.100-192.0.2.110,192.0.2.7'), '192.0.2.64/28,192.0.2.100-192.0.2.110,192.0.2.7');
   t.equal(check('192.0.2.0/29,192.0.2.240/28'), '192.0.2.1-192.0.2.7,192.0.2.240-192.0.2.254');
   t.equal(check('', { runtime: 'process' }), undefined, 'an empty value removes the pool');
+  t.end();
+});
+
+await t.test('the firewall rules of a pool cover exactly its addresses', (t) => {
+  t.same(
+    poolRules('192.0.2.199-192.0.2.219,192.0.2.64/28').map(
+      ({ text }) => /--ctorigdst 192\.0\.2\.(\S+)/u.exec(text)?.[1],
+    ),
+    ['199/32', '200/29', '208/29', '216/30', '64/28'],
+  );
+  t.same(poolRules(undefined), []);
   t.end();
 });
 

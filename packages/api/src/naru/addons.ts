@@ -2,7 +2,13 @@
 
 export const addonNames = {
   dns: { service: 'kube-dns', managedBy: 'cluster-dns.naru.dev' },
-  ingress: { service: 'naru-ingress', managedBy: 'ingress.naru.dev', controller: 'naru.dev/ingress' },
+  /** A user creates the Service `loadBalancer`, and the ingress writes its EndpointSlices. */
+  ingress: {
+    service: 'naru-ingress',
+    loadBalancer: 'naru-ingress-lb',
+    managedBy: 'ingress.naru.dev',
+    controller: 'naru.dev/ingress',
+  },
   /** A Gateway's Service is named `NAME-naru`, or `NAME-naru-UID` with the end of the Gateway's UID. */
   gateway: { serviceSuffix: '-naru', managedBy: 'gateway.naru.dev', controller: 'naru.dev/gateway' },
   metrics: { service: 'metrics-server', apiServices: { v1: 'v1.metrics.k8s.io', v1beta1: 'v1beta1.metrics.k8s.io' } },

@@ -21,6 +21,8 @@ const { dns, ingress, gateway, metrics } = addonNames;
 interface Addon {
   /** The name of its Service and its Lease in kube-system. */
   readonly service: string;
+  /** A user's Service in kube-system, for which it may write EndpointSlices. */
+  readonly loadBalancer?: string;
   /** The managed-by labels of its EndpointSlices. */
   readonly managers: readonly string[];
   readonly servesGateways?: true;
@@ -30,7 +32,12 @@ const addons: ReadonlyMap<string, Addon> = new Map([
   ['system:cluster-dns', { service: dns.service, managers: [dns.managedBy] }],
   [
     'system:ingress',
-    { service: ingress.service, managers: [ingress.managedBy, gateway.managedBy], servesGateways: true },
+    {
+      service: ingress.service,
+      loadBalancer: ingress.loadBalancer,
+      managers: [ingress.managedBy, gateway.managedBy],
+      servesGateways: true,
+    },
   ],
   ['system:metrics-server', { service: metrics.service, managers: [] }],
 ]);
@@ -101,6 +108,7 @@ async function ownsSlice(addon: Addon, attributes: AdmissionAttributes, store: S
   // An add-on repairs its slice after a user has removed labels from it.
   const isUnclaimed = (slice: KubeObject): boolean => managerOf(slice) === '' && [name, ''].includes(serviceOf(slice));
   if (!isManaged(object) || (oldObject !== undefined && !isManaged(oldObject) && !isUnclaimed(oldObject))) return false;
+  if (namespace === 'kube-system' && name === addon.loadBalancer) return true;
   return isOwnName(addon, namespace, name) || (await namesGatewayService(addon, { namespace, name }, store));
 }
 

@@ -278,6 +278,7 @@ function ingressProcess(base: Placement): ProcessSpec {
       : { 'published-http-port': String(published.http), 'published-https-port': String(published.https) }),
     'publish-status-address': published === undefined ? own : LOOPBACK,
     'pod-network-address': ingressAddress,
+    ...(nodes.identity && { 'node-name': nodes.identity.name }),
     'reuse-port': 'true',
     'cluster-cidr': base.podCidr,
   };

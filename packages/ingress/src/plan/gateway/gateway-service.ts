@@ -101,7 +101,11 @@ export function newService(gateway: Gateway, name: string, proxyAddress: string)
  * Sets the fields that the Gateway determines. Others, such as node ports, are kept; the API server drops those that a new type
  * does not have.
  */
-export function withGatewayFields<T extends Service>(service: T, planned: PlannedGateway): T {
+export function withGatewayFields<T extends Service>(
+  service: T,
+  planned: PlannedGateway,
+  { isOnNode }: { readonly isOnNode: boolean },
+): T {
   const { metadata, spec: { selector: _selector, loadBalancerIP: _address, loadBalancerSourceRanges, ...spec } = {} } =
     service;
   const { name } = planned.gateway.metadata;
@@ -132,6 +136,8 @@ export function withGatewayFields<T extends Service>(service: T, planned: Planne
         ? { type: 'ClusterIP' }
         : {
             type: 'LoadBalancer',
+            // Only a machine with a proxy then takes the address, so the client's address survives and nothing is forwarded.
+            ...(isOnNode && { externalTrafficPolicy: spec.externalTrafficPolicy ?? 'Local' }),
             ...(loadBalancerIP === undefined ? {} : { loadBalancerIP }),
             ...(loadBalancerSourceRanges && { loadBalancerSourceRanges }),
           }),

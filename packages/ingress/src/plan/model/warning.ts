@@ -9,6 +9,7 @@ export interface Warning {
     | 'InvalidBackendSecret'
     | 'InvalidEndpoints'
     | 'InvalidIngress'
+    | 'InvalidLoadBalancer'
     | 'InvalidPath'
     | 'PathConflict'
     | 'UnsupportedAnnotation'

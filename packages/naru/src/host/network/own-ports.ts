@@ -1,5 +1,5 @@
-/** Admits nodes and pods to the cluster's own ports on this host, behind a firewall that drops incoming connections, such as ufw. */
-import type { IpFamilyName } from '@naru/api';
+/** Admits traffic to the cluster's own ports on this host, behind a firewall that drops incoming connections, such as ufw. */
+import { cidrSize, formatCidr, parsePoolRange, type Cidr, type IpFamilyName, type IpRange } from '@naru/api';
 import { portOffsets } from '../../spec/ports.ts';
 import { rulesIn, type Rule } from './firewall.ts';
 
@@ -16,4 +16,29 @@ export function inputRules(family: IpFamilyName, device: string, ports: readonly
     .map((each) => each.split('/'))
     .map(([port, protocol]) => `INPUT -i ${device} -p ${protocol} --dport ${port} -j ACCEPT`);
   return rulesIn(family, texts);
+}
+
+/** The fewest CIDRs that make up an IPv4 range. */
+function cidrsOf({ first, last }: IpRange): readonly Cidr[] {
+  for (let prefixLength = 0; prefixLength <= 32; prefixLength++) {
+    const cidr = { family: 4, number: first, prefixLength } as const;
+    const next = first + cidrSize(cidr);
+    if (first % cidrSize(cidr) === 0n && next <= last + 1n) return [cidr, ...cidrsOf({ family: 4, first: next, last })];
+  }
+  return [];
+}
+
+/**
+ * Admits what kube-proxy forwards from an address of the pool to the host itself, as to a Gateway's socket, whose port is random.
+ * Other NAT rules of the host stay subject to its firewall.
+ */
+export function poolRules(pool = ''): readonly Rule[] {
+  const cidrs = pool
+    .split(',')
+    .flatMap((each) => parsePoolRange(each) ?? [])
+    .flatMap(cidrsOf);
+  return rulesIn(
+    'IPv4',
+    cidrs.map((each) => `INPUT -m conntrack --ctstate DNAT --ctorigdst ${formatCidr(each)} -j ACCEPT`),
+  );
 }

@@ -25,6 +25,8 @@ export interface HostNode {
   readonly server?: string;
   /** Set if the host also runs a control plane. */
   readonly portBase?: number;
+  /** Known only if the host also runs a control plane. */
+  readonly loadBalancerPool?: string | undefined;
   /** On the control plane's host: an interface to create for the addresses of the node and the ingress. */
   readonly localInterface?: { readonly name: string; readonly links: readonly Link[] };
 }

@@ -64,8 +64,8 @@ interface HostNodeChoice {
 }
 
 function describeNode(options: ClusterOptions, { identity, hostRuntime }: HostNodeChoice, network: ClusterNetwork) {
-  const { dataDir, portBase, registries, listenIpv6 } = options;
-  const common = { dataDir, portBase, hostRuntime, network: { ...network, cni: options.cni } };
+  const { dataDir, portBase, registries, listenIpv6, loadBalancerPool } = options;
+  const common = { dataDir, portBase, loadBalancerPool, hostRuntime, network: { ...network, cni: options.cni } };
   if (identity !== undefined)
     return {
       ...common,

@@ -24,7 +24,7 @@ import {
 import { addRules, iptablesOf, removeRules, rulesIn, type Rule } from '../../host/network/firewall.ts';
 import { enableForwarding, restoreSysctls, setSysctl } from '../../host/network/kernel-settings.ts';
 import { describeFirewalls } from '../../host/network/other-firewalls.ts';
-import { controlPlanePorts, inputRules } from '../../host/network/own-ports.ts';
+import { controlPlanePorts, inputRules, poolRules } from '../../host/network/own-ports.ts';
 import { componentCommand } from '../../host/processes/component-command.ts';
 import { missingAsRoot, missingForHostRuntime } from '../../host/requirements.ts';
 import { listRanges } from '../../spec/address-ranges.ts';
@@ -43,12 +43,13 @@ import { restorePodRules } from './pod-rules.ts';
  * may also reach the kubelet and the control plane on this host.
  */
 function rulesOf(
-  { bridge, portBase }: HostNode,
+  { bridge, portBase, loadBalancerPool }: HostNode,
   network: AddressRanges & Pick<ClusterNetwork, 'cni'>,
 ): readonly Rule[] {
-  if (network.cni === 'none') return [];
+  const ofPool = poolRules(loadBalancerPool);
+  if (network.cni === 'none') return ofPool;
   const ports = [`${KUBELET_PORT}/tcp`, ...(portBase === undefined ? [] : controlPlanePorts(portBase))];
-  return splitDualStack(network.podCidr).flatMap((podCidr) => [
+  const ofPods = splitDualStack(network.podCidr).flatMap((podCidr) => [
     ...inputRules(familyOf(podCidr), bridge, ports),
     ...rulesIn(familyOf(podCidr), [
       `FORWARD -i ${bridge} -j ACCEPT`,
@@ -59,6 +60,7 @@ function rulesOf(
       `POSTROUTING -t nat -s ${podCidr} ! -d ${podCidr} ! -o ${bridge} -j MASQUERADE`,
     ]),
   ]);
+  return [...ofPool, ...ofPods];
 }
 
 function hostParts(node: HostNode): HostParts {
