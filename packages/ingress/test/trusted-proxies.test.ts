@@ -15,14 +15,16 @@ import { apiVersion, ask, definitionOf, gatewayResources, ruleTo } from './gatew
 import { IngressFixture, nginx, rule, type RequestOptions } from './ingress-fixture.ts';
 
 const [PROXY, NODE, STRANGER, CLIENT] = ['127.0.7.1', '127.0.7.2', '127.0.8.1', '203.0.113.5'];
+/** The ingress may bind port 80 here, so each process has its own address. */
+const OWN = `127.1.${(process.pid >> 8) & 255}.${process.pid & 255}`;
 const trustedProxies = ['127.0.7.0/24', '2001:db8:7::/48'].flatMap((each) => parseCidr(each) ?? []);
 const logged: { readonly client?: string; readonly url?: string }[] = [];
 const fixture = await IngressFixture.start(
   {
     trustedProxies,
     accessLog: true,
-    publishAddress: '127.0.0.1',
-    podNetworkAddress: '127.0.0.1',
+    publishAddress: OWN,
+    podNetworkAddress: OWN,
     ingressClass: 'naru',
   },
   pino({}, { write: (line) => void logged.push(JSON.parse(line) as object) }),
@@ -133,7 +135,7 @@ await t.test("redirects, cookies and the authentication server follow the client
 await t.test('Gateways', async (t) => {
   const { client } = fixture;
   for (const resource of gatewayResources) await client.create(customResourceDefinitions, definitionOf(resource));
-  const addresses = ['127.0.0.1', NODE].map((address) => ({ type: 'InternalIP', address }));
+  const addresses = [OWN, NODE].map((address) => ({ type: 'InternalIP', address }));
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'host' }, status: { addresses } });
   const create = async (resource: Resource, name: string, spec: object, annotations = {}): Promise<void> => {
     const object = { apiVersion, kind: resource.kind, metadata: { name, namespace: 'default', annotations }, spec };
@@ -157,7 +159,7 @@ await t.test('Gateways', async (t) => {
     await fixture.advanceUntil(async () => {
       const { items } = await client.list(endpointSlices);
       const port = items.find(({ metadata }) => metadata.name.startsWith(`${gateway}-naru`))?.ports?.[0]?.port;
-      return port !== undefined && `127.0.0.1:${port}`;
+      return port !== undefined && `${OWN}:${port}`;
     });
   const [web, hidden, shared] = [
     await socketOf('web'),
@@ -184,7 +186,7 @@ await t.test('Gateways', async (t) => {
   });
 
   await t.test('a trusted proxy does not open an internal Gateway', async (t) => {
-    t.equal(await outcomeOf(hidden, 'internal', through('127.0.0.1')), 403);
-    t.equal(await outcomeOf(shared, 'internal', through('127.0.0.1')), 404);
+    t.equal(await outcomeOf(hidden, 'internal', through(OWN)), 403);
+    t.equal(await outcomeOf(shared, 'internal', through(OWN)), 404);
   });
 });

@@ -9,7 +9,6 @@ const files = [
     'annotations',
     'protection',
     'restrictions',
-    'trusted-proxies',
     'backend-tls',
     'external-auth',
     'gateway',
@@ -23,9 +22,15 @@ const files = [
   'changes.ts',
 ];
 
-/** Runs the Ingress and Gateway tests, and those of this directory, with nginx or HAProxy in front. */
-export async function testThrough(name: NativeProxyName, program: string): Promise<void> {
+export const longFiles = ['../../../packages/ingress/test/trusted-proxies.test.ts'];
+
+/** Runs the Ingress and Gateway tests, and those of this directory, with nginx or HAProxy in front. `more` is for the long suite. */
+export async function testThrough(name: NativeProxyName, program: string, more: readonly string[] = []): Promise<void> {
   chooseProxy(name, program);
-  process.argv.splice(2, Infinity, ...files.map((each) => relative('.', join(import.meta.dirname, each))));
+  process.argv.splice(
+    2,
+    Infinity,
+    ...[...more, ...files].map((each) => relative('.', join(import.meta.dirname, each))),
+  );
   await import('../../../scripts/test-loader.ts');
 }
