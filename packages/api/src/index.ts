@@ -41,6 +41,7 @@ export * from './label-index.ts';
 export * from './label-selector.ts';
 export * from './share-json.ts';
 export * from './naru/addons.ts';
+export * from './naru/load-balancer-nodes.ts';
 export * from './naru/load-balancer-pool.ts';
 export { applyConfiguration, newTypedPatchError } from './managed-fields/apply.ts';
 export { formatGoDuration, parseGoDurationMs } from './go-duration.ts';

@@ -12,6 +12,7 @@ export const wellKnownLabels = {
   betaInstanceType: 'beta.kubernetes.io/instance-type',
   betaZone: 'failure-domain.beta.kubernetes.io/zone',
   betaRegion: 'failure-domain.beta.kubernetes.io/region',
+  excludeFromLoadBalancers: 'node.kubernetes.io/exclude-from-external-load-balancers',
   /** On an EndpointSlice: the Service that it belongs to. */
   serviceName: 'kubernetes.io/service-name',
   /** On Endpoints and EndpointSlices of a Service without a cluster IP. */

@@ -95,8 +95,10 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
   'ttl-after-finished-controller': (context) => new TtlAfterFinishedController(context),
   'service-cidr-controller': (context) => new ServiceCidrsController(context),
   'service-lb-controller': (context) => {
-    const { loadBalancerCidr = [], loadBalancerPool: pool } = context.options;
+    const { loadBalancerCidr = [], loadBalancerPool: pool, loadBalancerOnNodes } = context.options;
     const cidrs = [loadBalancerCidr].flat();
+    if (loadBalancerOnNodes === true && (pool ?? []).length === 0)
+      return new ServiceLbController(context, cidrs, 'nodes');
     return cidrs.length + (pool ?? []).length === 0 ? undefined : new ServiceLbController(context, cidrs, pool);
   },
   'resourcequota-controller': (context) => new ResourceQuotaController(context),

@@ -106,6 +106,12 @@ export const controllerManagerFlags = {
     description:
       "IPv4 ranges (CIDR or FIRST-LAST) on the nodes' LAN, which kube-proxy announces. Services then get an IP from --load-balancer-cidr only by requesting it.",
   },
+  'load-balancer-on-nodes': {
+    type: 'boolean',
+    default: false,
+    description:
+      "Without --load-balancer-pool, give LoadBalancer Services the addresses of the nodes on which their ports are free. A Service that has or requests an IP from --load-balancer-cidr keeps it. Needs kube-proxy's --announce-load-balancers.",
+  },
   'local-storage-class': {
     type: 'string',
     default: defaults.localStorageClass,
@@ -363,6 +369,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     nodeCidrMaskSizeIpv6: maskSizeOf(values, 'IPv6'),
     loadBalancerCidr: loadBalancerCidrs.length > 1 ? loadBalancerCidrs : loadBalancerCidrs[0],
     loadBalancerPool: (values['load-balancer-pool'] ?? []).map(parseLoadBalancerRange),
+    loadBalancerOnNodes: values['load-balancer-on-nodes'],
     localStorageClass: values['local-storage-class'],
     createLocalStorageClass: classCreations.find((each) => each === values['create-local-storage-class']),
     podAutoscaler: {

@@ -49,6 +49,8 @@ export interface ControllerManagerOptions {
   readonly loadBalancerCidr: Cidr | readonly Cidr[] | undefined;
   /** LAN addresses, which are allocated instead and published for the nodes to announce. Empty withdraws a published pool. */
   readonly loadBalancerPool?: readonly IpRange[];
+  /** Whether Services get the nodes' own addresses while there is no pool. */
+  readonly loadBalancerOnNodes?: boolean;
   /** StorageClass whose volumes are provisioned as directories on nodes. '' disables the provisioner. */
   readonly localStorageClass: string;
   /** When that class is created if it is missing. Default: `at-start`. */

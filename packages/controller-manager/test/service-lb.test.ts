@@ -11,7 +11,8 @@ import {
   type Service,
 } from '@naru/api';
 import { settle } from '@naru/testkit';
-import { planLoadBalancer } from '../src/service-lb/plan.ts';
+import { planLoadBalancer } from '../src/service-lb/plan/allocation.ts';
+import { addressUseOf } from '../src/service-lb/plan/sharing.ts';
 import { ServiceLbController } from '../src/service-lb/service-lb-controller.ts';
 import { Running } from './running.ts';
 
@@ -64,7 +65,7 @@ await t.test('a load balancer address is assigned, kept or released according to
     ['never a load balancer', balanced('a', { type: 'ClusterIP' }), [], {}],
   ];
   for (const [name, service, taken, expected] of cases)
-    t.same(planLoadBalancer(service, new Set(taken), { cidrs, pool: [] }), expected, name);
+    t.same(planLoadBalancer(service, addressUseOf(service, [], taken), { cidrs, pool: [] }), expected, name);
   t.end();
 });
 
@@ -113,14 +114,18 @@ await t.test('with a LAN pool, addresses come from it', (t) => {
     ],
   ];
   for (const [name, service, taken, expected] of cases)
-    t.same(planLoadBalancer(service, new Set(taken), { cidrs, pool: lan }), expected, name);
+    t.same(planLoadBalancer(service, addressUseOf(service, [], taken), { cidrs, pool: lan }), expected, name);
   t.end();
 });
 
 await t.test('a dual-stack Service gets an address in each family that has a range', async (t) => {
   const both = parseCidrs('10.160.0.0/29,fd00::/64');
   const plan = (spec: object, present?: string, sources = { cidrs: both, pool: [] as IpRange[] }) =>
-    planLoadBalancer(balanced('a', { ipFamilies: ['IPv6', 'IPv4'], ...spec }, present), new Set(['fd00::1']), sources);
+    planLoadBalancer(
+      balanced('a', { ipFamilies: ['IPv6', 'IPv4'], ...spec }, present),
+      addressUseOf(balanced('a'), [], ['fd00::1']),
+      sources,
+    );
   t.same(plan({}), { addresses: ['fd00::2', '10.160.0.1'] });
   t.same(plan({}, '10.160.0.3'), { addresses: ['fd00::2', '10.160.0.3'] }, 'the Service keeps its existing address');
   t.same(plan({ loadBalancerIP: 'FD00::9' }), { addresses: ['fd00::9', '10.160.0.1'] });
@@ -176,4 +181,82 @@ await t.test('without a pool, the Lease of an earlier one is deleted', async (t)
   controller.start(new AbortController().signal);
   await settle();
   t.same((await client.list(leases, { namespace })).items, []);
+});
+
+const SHARED = { 'metallb.io/allow-shared-ip': 'dns' };
+const UDP = { ports: [{ port: 80, protocol: 'UDP' }] };
+const annotated = (service: Service, annotations: Record<string, string>): Service => ({
+  ...service,
+  metadata: { ...service.metadata, annotations },
+});
+
+await t.test("Services share an address by MetalLB's rules, and request it with its annotation", (t) => {
+  const address = '192.0.2.9';
+  const requests = { 'metallb.io/loadBalancerIPs': address };
+  const local = (app: string): object => ({ externalTrafficPolicy: 'Local', selector: { app } });
+  const holder = (spec: object = {}, annotations = SHARED as Record<string, string>): Service =>
+    annotated(balanced('b', spec, address), annotations);
+  const asks = (spec: object, annotations: object = SHARED): Service =>
+    annotated(balanced('c', spec), { ...requests, ...annotations });
+  const shares = { addresses: [address] };
+  const refused = (reason: string): object => ({
+    problem: `${address} is already allocated to Service default/b, which ${reason}`,
+  });
+  const policy = refused('has another externalTrafficPolicy, or Local with another selector');
+  const older = { 'metallb.universe.tf/allow-shared-ip': 'dns', 'metallb.universe.tf/loadBalancerIPs': address };
+  const cases: readonly [string, Service, Service, object][] = [
+    ['the same key and other ports', asks(UDP), holder(), shares],
+    ['the older annotations', annotated(balanced('c', UDP), older), holder(), shares],
+    ['without a request', annotated(balanced('c', UDP), SHARED), holder(), shares],
+    ['without a request, on the same port', annotated(balanced('c'), SHARED), holder(), { addresses: ['192.0.2.8'] }],
+    ['no key', asks(UDP, {}), holder(), { problem: `${address} is already allocated` }],
+    ['the holder has no key', asks(UDP), holder({}, {}), refused('lacks the same allow-shared-ip')],
+    ['the same port', asks({}), holder(), refused('also has port TCP/80')],
+    ['Local with the same selector', asks({ ...UDP, ...local('x') }), holder(local('x')), shares],
+    ['Local with another selector', asks({ ...UDP, ...local('y') }), holder(local('x')), policy],
+    ['Local and Cluster', asks({ ...UDP, selector: { app: 'x' } }), holder(local('x')), policy],
+    ['the older keeps a contested address', balanced('a', {}, address), holder(), {}],
+    ['the younger moves', balanced('c', {}, address), holder(), { addresses: ['192.0.2.8'] }],
+    [
+      'both kinds of request',
+      asks({ loadBalancerIP: address }),
+      holder(),
+      { problem: 'spec.loadBalancerIP and the annotation loadBalancerIPs are both set; remove one' },
+    ],
+    ...Object.entries({
+      x: 'the requested address "x" is not an IP address',
+      '192.0.2.8, 192.0.2.9': 'two IPv4 addresses are requested',
+      'fd00::1': 'fd00::1 is requested, but spec.ipFamilies lacks IPv6',
+    }).map(([text, problem]): [string, Service, Service, object] => [
+      text,
+      asks({}, { 'metallb.io/loadBalancerIPs': text }),
+      holder(),
+      { problem },
+    ]),
+  ];
+  for (const [name, service, other, expected] of cases)
+    t.same(planLoadBalancer(service, addressUseOf(service, [other], []), { cidrs, pool: lan }), expected, name);
+  t.end();
+});
+
+await t.test("an edit of an address's holder starts and ends the sharing", async (t) => {
+  await using running = await Running.start((context) => [new ServiceLbController(context, cidrs, lan)]);
+  const { client } = running;
+  const options = { namespace: 'default' };
+  const addressesAfter = async (key: string | null): Promise<readonly (string | undefined)[]> => {
+    await client.patch(
+      services,
+      'a',
+      'merge',
+      { metadata: { annotations: { 'metallb.io/allow-shared-ip': key } } },
+      options,
+    );
+    await settle();
+    return (await client.list(services, options)).items.map(({ status }) => status?.loadBalancer?.ingress?.[0]?.ip);
+  };
+  await client.create(services, balanced('a', {}, '192.0.2.9'), options);
+  await client.create(services, annotated(balanced('b', { ...UDP, loadBalancerIP: '192.0.2.9' }), SHARED), options);
+  t.same(await addressesAfter('other'), ['192.0.2.9', undefined]);
+  t.same(await addressesAfter('dns'), ['192.0.2.9', '192.0.2.9']);
+  t.same(await addressesAfter(null), ['192.0.2.9', undefined]);
 });

@@ -1,13 +1,16 @@
 import {
   equalJson,
+  INGRESS_PORTS_ANNOTATION,
   ingressClasses,
   ingresses,
   isAlreadyExists,
   isJsonObject,
   isNotFound,
   namespaceOf,
+  services,
   type Ingress,
   type KubeObject,
+  type Service,
   type Stored,
 } from '@naru/api';
 import { Controller, ignoreErrors, withoutManagedFields, type Client, type InformerFactory } from '@naru/client';
@@ -57,6 +60,11 @@ interface Outdated {
   readonly dueMs: number;
 }
 
+/** Whether a Gateway's Service has the nodes' addresses, at which kube-proxy leaves ports 80 and 443 to the ingress. */
+const needsStandardPorts = ({ metadata, status }: Service): boolean =>
+  metadata.annotations?.[INGRESS_PORTS_ANNOTATION] !== undefined &&
+  status?.loadBalancer?.ingress?.[0]?.ipMode === 'Proxy';
+
 interface StatusWriterOptions {
   readonly client: Client;
   readonly informers: InformerFactory;
@@ -97,6 +105,10 @@ export class StatusWriter implements AsyncDisposable {
     const handlers = { added: changed, updated: changed, deleted: changed };
     informers.informer(ingresses).addHandlers(handlers);
     informers.informer(ingressClasses).addHandlers(handlers);
+    const ofService = (service: Service): void => {
+      if (needsStandardPorts(service)) changed();
+    };
+    informers.informer(services).addHandlers({ added: ofService, updated: ofService });
     options.instances.onChange(changed);
     options.loadBalancer.onChange(changed);
   }
@@ -154,7 +166,7 @@ export class StatusWriter implements AsyncDisposable {
       .list()
       .filter((each) => !own.has(each) && hasOwnAddress(each));
     // A listener on port 80 of any address keeps the host's other programs from binding 0.0.0.0:80, so wait for an Ingress.
-    if (own.size > 0) await this.#bindIfDue();
+    if (own.size > 0 || informers.informer(services).list().some(needsStandardPorts)) await this.#bindIfDue();
     if (!instances.isLeader) return this.#outdated.clear();
     const balanced = loadBalancer.published;
     const published = loadBalancerStatus(balanced.length > 0 ? balanced : instances.published);

@@ -4,6 +4,7 @@ import {
   customResourceDefinitions,
   endpoints,
   endpointSlices,
+  INGRESS_PORTS_ANNOTATION,
   ingressClasses,
   ingresses,
   nodes,
@@ -152,6 +153,7 @@ await t.test('two Gateways with the same listener get an address each, and only 
     rules: [ruleTo('b', prefix('/'), prefix('/login'))],
   });
   t.same((await programmed('one', 'AddressNotAssigned'))?.addresses, []);
+  t.equal((await serviceOf('two')).metadata.annotations?.[INGRESS_PORTS_ANNOTATION], 'TCP/80', 'the shared port');
   await assign('one', '192.0.2.1');
   await assign('two', '192.0.2.2');
   t.same((await programmed('one', 'Programmed'))?.addresses, [{ type: 'IPAddress', value: '192.0.2.1' }]);

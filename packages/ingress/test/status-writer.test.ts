@@ -7,7 +7,7 @@ import { FIELD_MANAGER, StatusWriter, withOwnStatusFields } from '../src/status-
 await t.test('status is written after a quiet period, or after the maximum delay', async (t) => {
   const clock = new VirtualClock();
   let ingress: Ingress = { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata: { uid: 'a' } };
-  let changed = (): void => undefined;
+  const handlers: ((object: Ingress) => void)[] = [];
   let binds = 0;
   await using writer = new StatusWriter({
     client: { update: async (_resource: unknown, written: Ingress) => (ingress = written) } as never,
@@ -15,7 +15,7 @@ await t.test('status is written after a quiet period, or after the maximum delay
       synced: async () => undefined,
       informer: () => ({
         list: () => [ingress],
-        addHandlers: ({ updated }: { readonly updated: () => void }) => (changed = updated),
+        addHandlers: ({ updated }: { readonly updated: (object: Ingress) => void }) => handlers.push(updated),
       }),
     } as never,
     routing: { own: () => [ingress] } as never,
@@ -30,7 +30,7 @@ await t.test('status is written after a quiet period, or after the maximum delay
   const changeEachSecond = async (seconds: number): Promise<void> => {
     for (let i = 0; i < seconds; i++) {
       ingress = { ...ingress, metadata: { uid: 'a', resourceVersion: String(clock.monotonic()) } };
-      changed();
+      for (const changed of handlers) changed(ingress);
       await clock.advance(1000);
     }
   };

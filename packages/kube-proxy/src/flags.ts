@@ -49,7 +49,7 @@ export const flags = {
   'reserved-ports': {
     type: 'list',
     description:
-      "In userspace mode, ports or ranges (6440-6487) that Services may not take on the host's addresses. The ports of the API server and of --healthz-bind-address are always reserved.",
+      "Ports or ranges (6440-6487) that load balancers on the node's addresses may not take, nor in userspace mode any Service on the host's addresses. The ports of the API server and of --healthz-bind-address are always reserved.",
   },
   'replaces-pid': {
     type: 'integer',
@@ -146,7 +146,7 @@ export const flags = {
     type: 'boolean',
     default: false,
     description:
-      "Take part in announcing the addresses of the controller manager's --load-balancer-pool on this host's network. SIGINT releases them; SIGTERM keeps them for the next process.",
+      "Take part in announcing the addresses of the controller manager's --load-balancer-pool on this host's network. SIGINT releases them; SIGTERM keeps them for the next process. With its --load-balancer-on-nodes, serve load balancers on the node's addresses.",
   },
   'announce-for-nodes': {
     type: 'list',

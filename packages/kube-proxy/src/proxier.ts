@@ -1,6 +1,8 @@
 import {
   endpointSlices,
+  hasDefaultLoadBalancer,
   keyOf,
+  nodeIPsOf,
   nodes,
   parseTime,
   serviceKeyOf,
@@ -29,8 +31,16 @@ import type { ServiceWarnings } from './service-warnings.ts';
 const NOT_PROXIED = `!${wellKnownLabels.headless},!service.kubernetes.io/service-proxy-name`;
 
 /** The informer for the Services that this kube-proxy handles. */
-export function proxiedServices(informers: InformerFactory): Informer<Service> {
-  return informers.informer(services, { labelSelector: NOT_PROXIED });
+export function proxiedServices(
+  informers: InformerFactory,
+  indexers: Readonly<Record<string, (service: Service) => readonly string[]>> = {},
+): Informer<Service> {
+  return informers.informer(services, { labelSelector: NOT_PROXIED, indexers });
+}
+
+/** The informer for this kube-proxy's Node. */
+export function ownNode(informers: InformerFactory, nodeName: string): Informer<Node> {
+  return informers.informer(nodes, { fieldSelector: `metadata.name=${nodeName}` });
 }
 
 /** The informer for their EndpointSlices, with the index `service`. */
@@ -58,11 +68,23 @@ export interface LanAnnouncer {
   isAnnounced(address: string): boolean;
 }
 
+/** Serves load balancers on this node's own addresses. */
+export interface OwnAddresses {
+  readonly hasSynced: boolean;
+  /** Calls `onChange` when it has synced, and when the other methods' results for an unchanged Service and Node may have changed. */
+  attach(onChange: () => void, signal: AbortSignal): void;
+  /** If the Service's status lists this node, returns it with the addresses at which its traffic arrives here. */
+  localize(service: Stored<Service>): Stored<Service>;
+  /** Whether the port must stay with the host at those addresses. */
+  withholds(service: Service, port: { readonly protocol: string; readonly port: number }): boolean;
+}
+
 interface ProxierOptions {
   readonly informers: InformerFactory;
   readonly mode: ProxyMode;
   readonly health: ServiceHealth;
   readonly announcer?: LanAnnouncer | undefined;
+  readonly ownAddresses?: OwnAddresses | undefined;
   readonly nodeName: string;
   /** Overrides the addresses of the Node object. */
   readonly nodeIP: string | undefined;
@@ -98,13 +120,13 @@ export class Proxier {
     const { informers, nodeName } = options;
     this.#services = proxiedServices(informers);
     this.#slices = proxiedSlices(informers);
-    this.#nodes = informers.informer(nodes, {
-      fieldSelector: `metadata.name=${nodeName}`,
-    });
+    this.#nodes = ownNode(informers, nodeName);
   }
 
   get hasSynced(): boolean {
-    return this.#services.hasSynced && this.#slices.hasSynced && this.#nodes.hasSynced;
+    return [this.#services, this.#slices, this.#nodes, this.#options.ownAddresses].every(
+      (each) => each?.hasSynced ?? true,
+    );
   }
 
   /** Whether load balancers should send traffic to this node. A host without a Node object is eligible. */
@@ -148,6 +170,10 @@ export class Proxier {
       updated: nodeChanged,
       deleted: (node) => nodeChanged(node),
     });
+    this.#options.ownAddresses?.attach(() => {
+      for (const service of this.#services.list()) if (hasDefaultLoadBalancer(service)) this.#dirty.add(keyOf(service));
+      this.#schedule();
+    }, signal);
     for (const informer of [this.#services, this.#slices, this.#nodes])
       informer.synced({ signal }).then(
         () => this.#schedule(),
@@ -198,7 +224,7 @@ export class Proxier {
 
   /** Plans the changed Services, and those that compete with them for an address. A failure affects only its own Service. */
   #planChanges(): ReadonlyMap<string, readonly ServicePortPlan[]> {
-    const { warnings } = this.#options;
+    const { warnings, ownAddresses } = this.#options;
     const guarded = <T>(key: string, fallback: T, action: (service: Stored<Service>) => T): T => {
       const service = getByKey(this.#services, key);
       try {
@@ -211,7 +237,7 @@ export class Proxier {
     const keys = new Set(this.#dirty);
     for (const key of this.#dirty) {
       const claimant = guarded(key, undefined, (service) => ({
-        ...checkService(service),
+        ...checkService(ownAddresses?.localize(service) ?? service),
         created: service.metadata.creationTimestamp ?? '',
       }));
       for (const rival of this.#claims.set(key, claimant)) keys.add(rival);
@@ -225,14 +251,17 @@ export class Proxier {
   }
 
   #plan(service: Stored<Service>): readonly ServicePortPlan[] {
+    const { ownAddresses } = this.#options;
     const key = keyOf(service);
     const [problems, conflicts] = [new Set<string>(), new Set<string>()];
     const ports = planService({
-      service,
+      service: ownAddresses?.localize(service) ?? service,
       slices: this.#slices.byIndex('service', key),
       node: this.#planNode(),
       report: (problem) => problems.add(problem),
       grants: (claim) => {
+        // The controller manager's event gives the reason.
+        if (claim.kind === 'loadBalancer' && ownAddresses?.withholds(service, claim) === true) return false;
         const conflict = this.#conflictOf(key, claim);
         const address = 'address' in claim ? ` ${claim.address}` : '';
         if (conflict !== undefined) conflicts.add(`${claim.kind}${address} port ${claim.port} ${conflict}`);
@@ -279,11 +308,9 @@ export class Proxier {
   }
 }
 
-function internalIPs(node: Node | undefined): readonly string[] {
-  return (node?.status?.addresses ?? []).filter(({ type }) => type === 'InternalIP').map(({ address }) => address);
-}
+const internalIPs = (node: Node | undefined): readonly string[] => nodeIPsOf(node, ['InternalIP']);
 
-/** A comparable summary of the Node fields that affect Service plans: the zone and the InternalIPs. */
+/** A comparable summary of the Node fields that affect Service plans: the zone and the IPs. */
 function nodeFingerprint(node: Node): string {
-  return JSON.stringify([node.metadata.labels?.[wellKnownLabels.zone], internalIPs(node)]);
+  return JSON.stringify([node.metadata.labels?.[wellKnownLabels.zone], internalIPs(node), nodeIPsOf(node)]);
 }

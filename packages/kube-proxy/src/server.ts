@@ -7,7 +7,13 @@ import {
   type RestClientOptions,
 } from '@naru/client';
 import { formatHostPort, HealthServer, type Component, type Environment } from '@naru/component';
-import { announcementTag, lowestBindablePort, writeNetworkPolicyState } from '@naru/node';
+import {
+  announcementTag,
+  listeningSockets,
+  lowestBindablePort,
+  writeNetworkPolicyState,
+  type ListeningSocket,
+} from '@naru/node';
 import { Announcer, type AnnounceOptions } from './announcer/announcer.ts';
 import { LanHost } from './announcer/lan-host.ts';
 import { Iptables } from './iptables/iptables.ts';
@@ -18,12 +24,18 @@ import { KernelProxier, type KernelRules } from './kernel-proxier.ts';
 import { removeOtherModes } from './kernel-state.ts';
 import { newProxyMetrics } from './metrics.ts';
 import { detectMode, policyObstacle, warnWithoutIPv6 } from './mode-detection.ts';
-import { defaultNodePortAddresses, wildcardFamiliesOf, type NodePortAddresses } from './node-addresses.ts';
+import {
+  defaultNodePortAddresses,
+  interfaceAddresses,
+  wildcardFamiliesOf,
+  type NodePortAddresses,
+} from './node-addresses.ts';
 import { PolicyEnforcer } from './network-policy/policy-enforcer.ts';
 import { warnOfUnenforcedPolicies } from './network-policy/policy-warnings.ts';
 import { deleteFlowsOf } from './network-policy/released-addresses.ts';
 import { NftablesProxier, type NftablesProxierOptions } from './nftables/nftables-proxier.ts';
 import { Nft } from './nftables/nft.ts';
+import { NodeLoadBalancer } from './node-load-balancer.ts';
 import { NodeRoutes } from './node-routes.ts';
 import { proxiedServices, Proxier, type ProxyMode } from './proxier.ts';
 import { ProxyHealth } from './proxy-health.ts';
@@ -67,7 +79,7 @@ export interface ProxyOptions {
   readonly secondaryNodeIP?: string | undefined;
   /** Default: all addresses in the iptables and ipvs modes, otherwise `primary`. */
   readonly nodePortAddresses?: NodePortAddresses | undefined;
-  /** Ports that Services may not take on the host's addresses in the userspace mode, besides the API's and the health port. */
+  /** Ports that Services may not take on the host's addresses (see --reserved-ports), besides the API's and the health port. */
   readonly reservedPorts?: readonly number[];
   /** The userspace kube-proxy that this one replaces, and whose NodePorts it may share. */
   readonly replacesPid?: number | undefined;
@@ -83,7 +95,7 @@ export interface ProxyOptions {
   readonly networkPolicyStateFile?: string | undefined;
   /** Whether to add a route to each other node's pod CIDR. */
   readonly routesPods?: boolean;
-  /** Set to announce the addresses of the cluster's load balancer pool on this host's LAN. */
+  /** Set to announce the addresses of the cluster's load balancer pool on this host's LAN, and to serve load balancers on the node's. */
   readonly announce?: AnnounceOptions | undefined;
   /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: { readonly host: string; readonly port: number } | undefined;
@@ -174,9 +186,35 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
     });
     await cleanup.use(announcer).attach(stop.signal);
   }
+  let ownAddresses: NodeLoadBalancer | undefined;
+  if (options.announce !== undefined && options.announce.forNodes === undefined) {
+    const isOwn = (protocol: 'TCP' | 'UDP', { address, port }: ListeningSocket): boolean =>
+      mode instanceof UserspaceProxier &&
+      (mode.isListening(protocol, address, port) || isInherited?.({ protocol, address, port }) === true);
+    const sockets = async (protocol: 'TCP' | 'UDP'): Promise<readonly ListeningSocket[]> =>
+      (await listeningSockets(process.pid, protocol === 'TCP' ? 'tcp' : 'udp')).filter(
+        (each) => !isOwn(protocol, each),
+      );
+    const host = { addresses: interfaceAddresses, sockets };
+    const reservedPorts = new Set(reservedPortsOf(options));
+    ownAddresses = cleanup.use(
+      new NodeLoadBalancer({ nodeName, host, reservedPorts, client, informers, clock, logger }),
+    );
+  }
   const reservedPorts = new Set(kind === 'userspace' ? reservedPortsOf(options) : []);
   const node = { nodeName, nodeIP, secondaryNodeIP: options.secondaryNodeIP, nodePortAddresses, reservedPorts };
-  const proxier = new Proxier({ ...node, informers, mode, health, announcer, syncPeriodMs, warnings, metrics, clock });
+  const proxier = new Proxier({
+    ...node,
+    informers,
+    mode,
+    health,
+    announcer,
+    ownAddresses,
+    syncPeriodMs,
+    warnings,
+    metrics,
+    clock,
+  });
   proxier.attach(stop.signal);
   if (options.routesPods === true)
     cleanup.use(new NodeRoutes({ informers, nodeName, clock, logger })).attach(stop.signal);
@@ -237,7 +275,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
   return cleanup.move();
 }
 
-/** The userspace mode binds with SO_REUSEPORT, so it could take these ports from their owners. */
+/** The userspace mode binds with SO_REUSEPORT, so it could take these ports from their owners. So could a load balancer on the node's address. */
 function reservedPortsOf({ reservedPorts = [], api, healthz, metrics }: ProxyOptions): readonly number[] {
   // A URL without a port yields 0, which no Service has. Its 443 is more likely a remote API's than this host's.
   return [...reservedPorts, Number(URL.parse(api.server)?.port), healthz?.port ?? 0, metrics?.port ?? 0];

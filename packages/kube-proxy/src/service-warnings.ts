@@ -18,7 +18,7 @@ export type WarningReason = keyof typeof summaries;
 
 interface ServiceWarningsOptions {
   readonly services: Informer<Service>;
-  readonly recorder: EventRecorder;
+  readonly recorder: Pick<EventRecorder, 'event'>;
   readonly logger: Logger;
 }
 

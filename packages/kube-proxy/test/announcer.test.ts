@@ -305,6 +305,25 @@ await t.test('a node that cannot assign the address leaves it to another', async
   ]);
 });
 
+await t.test('one node announces a shared address, with the ports and endpoints of all of its Services', async (t) => {
+  await using lan = await Lan.start('a', 'b');
+  await lan.addService('web', ADDRESS, { externalTrafficPolicy: 'Local' });
+  await lan.addService('dns', ADDRESS, { ports: [{ port: 53, protocol: 'UDP' }] });
+  await lan.client.create(endpointSlices, newSlice([{ address: '10.244.1.2', nodeName: 'b' }]), {
+    namespace: 'default',
+  });
+  for (const name of ['a', 'b']) await lan.run(name);
+  await lan.assertHeldBy('b');
+  t.same(
+    lan
+      .host('b')
+      .filter.get(ADDRESS)
+      ?.map(({ port }) => port),
+    [80, 53],
+  );
+  t.match(lan.events, [containing('from node "b"'), containing('from node "b"')], 'each Service has the event');
+});
+
 await t.test('with externalTrafficPolicy Local, the address follows the ready endpoint', async (t) => {
   await using lan = await Lan.start('a', 'b');
   await lan.addService('web', ADDRESS, { externalTrafficPolicy: 'Local' });

@@ -73,3 +73,16 @@ await t.test("the host's kube-proxy announces for the nodes, and the pool is not
   t.equal(flag('kube-proxy-1', 'announce-load-balancers'), undefined);
   t.end();
 });
+
+await t.test("only a --host-node cluster has load balancers on its nodes, and keeps the ingress's ports", (t) => {
+  const flagsOf = (more: Partial<SavedOptions>): readonly unknown[] => {
+    const machine = { name: 'server', address: '192.0.2.10', labels: [] };
+    const args = describeCluster({ ...base, nodes: 1, machine, ...more }).processes.flatMap((each) => each.args);
+    return [flagValue(args, 'load-balancer-on-nodes'), flagValue(args, 'reserved-ports')?.endsWith(',80,443')];
+  };
+  t.same(flagsOf({ hostNode: true }), ['true', true]);
+  t.same(flagsOf({ hostNode: true, disabledAddons: 'ingress' }), ['true', false]);
+  t.same(flagsOf({ hostNode: true, disabledAddons: 'load-balancer' }), [undefined, false]);
+  t.same(flagsOf({}), [undefined, false], 'a machine that has joined namespace nodes');
+  t.end();
+});

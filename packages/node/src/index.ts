@@ -22,7 +22,7 @@ export {
 export { DiskReserve } from './disk-reserve.ts';
 export { fileSystemSize } from './file-system-size.ts';
 export { HELLO_IMAGE, importedNames, importMarkerOf, isImportMarker } from './imported-images.ts';
-export { listeningSockets, socketInodesOf } from './listening-sockets.ts';
+export { listeningSockets, socketInodesOf, type ListeningSocket } from './listening-sockets.ts';
 export { ensurePropagation, restorePropagation } from './mount-propagation.ts';
 export {
   isMountPoint,

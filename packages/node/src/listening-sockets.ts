@@ -1,15 +1,25 @@
 /** The listening sockets of a network namespace, from /proc. See proc_net(5). */
 import { readdir, readFile, readlink } from 'node:fs/promises';
+import { formatIp } from '@naru/api';
 
 export interface ListeningSocket {
-  /** An IPv4 address; undefined for an IPv6 socket. */
-  readonly address: string | undefined;
+  /** An IPv4-mapped address is given as IPv4. */
+  readonly address: string;
   readonly port: number;
   readonly inode: string;
 }
 
 /** TCP_LISTEN, and TCP_CLOSE, which is the state of an unconnected UDP socket. */
 const listeningState = { tcp: '0A', udp: '07' } as const;
+
+/** The kernel prints an address as 32-bit words, which are little-endian on all supported machines. */
+function addressOf(words: string): string {
+  const hex = Buffer.from(words, 'hex')
+    .swap32()
+    .toString('hex')
+    .replace(/^0{20}ffff/u, '');
+  return formatIp({ family: hex.length === 8 ? 4 : 6, number: BigInt(`0x${hex}`) });
+}
 
 /** The sockets of all processes in the network namespace of `pid`. Empty if that process has exited. */
 export async function listeningSockets(pid: number, protocol: 'tcp' | 'udp'): Promise<readonly ListeningSocket[]> {
@@ -23,8 +33,7 @@ export async function listeningSockets(pid: number, protocol: 'tcp' | 'udp'): Pr
       const fields = line.trim().split(/ +/u);
       if (fields[3] !== listeningState[protocol]) return [];
       const [host = '', port = ''] = (fields[1] ?? '').split(':');
-      const address = host.length === 8 ? Buffer.from(host, 'hex').toReversed().join('.') : undefined;
-      return [{ address, port: Number.parseInt(port, 16), inode: fields[9] ?? '' }];
+      return [{ address: addressOf(host), port: Number.parseInt(port, 16), inode: fields[9] ?? '' }];
     });
 }
 

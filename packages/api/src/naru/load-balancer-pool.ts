@@ -1,7 +1,7 @@
 /** The pool of LAN addresses for LoadBalancer Services, which the controller manager allocates and kube-proxy announces. */
 import { cidrSize, formatIp, maskedCidr, parseCidr, parseIp, type IpRange } from '../ip.ts';
 
-/** The Lease that publishes the pool, and records which node announces each address. It exists only while there is a pool. */
+/** The Lease that publishes the pool, and records which node announces each address. Without a pool, see load-balancer-nodes.ts. */
 export const LOAD_BALANCER_LEASE = { namespace: 'kube-system', name: 'naru-load-balancer' } as const;
 /** The annotation of that Lease which holds the pool. */
 export const LOAD_BALANCER_POOL_ANNOTATION = 'naru.dev/load-balancer-pool';

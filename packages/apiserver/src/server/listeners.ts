@@ -50,7 +50,7 @@ export class Listeners {
     const { hosts = [], port } = this.#address ?? {};
     const inodes = (await listeningSockets(process.pid, 'tcp'))
       .filter((each) => each.port === port)
-      .filter(({ address }) => (address === undefined ? hosts.some(isIPv6) : hosts.includes(address)))
+      .filter(({ address }) => (isIPv6(address) ? hosts.some(isIPv6) : hosts.includes(address)))
       .map(({ inode }) => inode);
     return new Set(inodes).size > this.#listeners.filter(({ listening }) => listening).length;
   }

@@ -4,9 +4,9 @@ import { isEligible } from '../plan/announcement.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
 import { proxiedServices, proxiedSlices } from '../proxier.ts';
 
-/** The Service ports on one load balancer address. */
+/** The Services that share one load balancer address, and their ports. */
 export interface AnnouncedService {
-  readonly service: Service;
+  readonly services: readonly Service[];
   readonly ports: readonly ServicePortPlan[];
 }
 
@@ -49,18 +49,23 @@ export class AnnouncedServices {
       else this.#ports.delete(key);
   }
 
-  /** The addresses of the pool for which this node is eligible. A node's own address is never among them. */
+  /** The addresses of the pool for which this node is eligible, for all of their Services. A node's own address is never among them. */
   select(pool: readonly IpRange[]): ReadonlyMap<string, AnnouncedService> {
     const selected = new Map<string, AnnouncedService>();
     if (pool.length === 0) return selected;
+    const refused: string[] = [];
     for (const [key, ports] of this.#ports) {
       const service = getByKey(this.#services, key);
-      if (service === undefined || (service.spec?.loadBalancerClass ?? '') !== '' || !this.#isEligible(key, service))
-        continue;
-      for (const port of ports)
-        for (const address of port.loadBalancerIPs.filter((each) => rangesContain(pool, each)))
-          selected.set(address, { service, ports: [...(selected.get(address)?.ports ?? []), port] });
+      if (service === undefined || (service.spec?.loadBalancerClass ?? '') !== '') continue;
+      const addresses = [...new Set(ports.flatMap(({ loadBalancerIPs }) => loadBalancerIPs))];
+      if (!this.#isEligible(key, service)) refused.push(...addresses);
+      for (const address of addresses.filter((each) => rangesContain(pool, each))) {
+        const others = selected.get(address) ?? { services: [], ports: [] };
+        const own = ports.filter(({ loadBalancerIPs }) => loadBalancerIPs.includes(address));
+        selected.set(address, { services: [...others.services, service], ports: [...others.ports, ...own] });
+      }
     }
+    for (const address of refused) selected.delete(address);
     for (const { status } of this.#nodes.list())
       for (const { address } of status?.addresses ?? []) selected.delete(address);
     return selected;

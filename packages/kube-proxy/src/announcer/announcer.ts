@@ -91,6 +91,8 @@ export class Announcer implements LanAnnouncer, AsyncDisposable {
   #isActive = false;
   /** The number of gratuitous ARPs sent for each address that this process announces. */
   readonly #arpsSent = new Map<string, number>();
+  /** The UIDs of the Services that have had the event which names this node, by address. */
+  readonly #reported = new Map<string, readonly (string | undefined)[]>();
   /** Undefined if the host has no filter. At first it may have that of an earlier process. */
   #filter: { readonly text: string; readonly writtenMs: number } | undefined = { text: '', writtenMs: -Infinity };
   #renewAtMs = -Infinity;
@@ -231,6 +233,7 @@ export class Announcer implements LanAnnouncer, AsyncDisposable {
     for (const { address } of unheld) {
       this.#assigned.delete(address);
       this.#arpsSent.delete(address);
+      this.#reported.delete(address);
       logger.info({ address }, 'stopped announcing');
     }
   }
@@ -284,26 +287,38 @@ export class Announcer implements LanAnnouncer, AsyncDisposable {
     } catch (error) {
       this.#pausedUntilMs = clock.monotonic() + FAILURE_PAUSE_MS;
       const message = `node "${this.#options.nodeName}" cannot announce the address: ${String(error)}`;
-      for (const { service } of held)
+      for (const service of held.flatMap(({ services }) => services))
         this.#options.recorder.event(service, { type: 'Warning', reason: 'FailedToAnnounce', message });
       throw error;
     }
     await this.#tellNeighbours(held);
+    this.#tellServices(held);
   }
 
   async #tellNeighbours(held: readonly Announcement[]): Promise<void> {
-    const { host, recorder, nodeName, logger } = this.#options;
+    const { host, logger } = this.#options;
     const due = held.filter(({ address }) => (this.#arpsSent.get(address) ?? 0) < GRATUITOUS_ARPS);
     await host
       .sendGratuitousArp(due)
       .catch((error: unknown) => logger.warn({ err: error }, 'failed to send gratuitous ARP'));
-    for (const { address, device, hostAddress, service } of due) {
+    for (const { address, device } of due) {
       const sent = this.#arpsSent.get(address) ?? 0;
       this.#arpsSent.set(address, sent + 1);
-      if (sent > 0) continue;
-      logger.info({ address, device }, 'announcing');
+      if (sent === 0) logger.info({ address, device }, 'announcing');
+    }
+  }
+
+  #tellServices(held: readonly Announcement[]): void {
+    const { recorder, nodeName } = this.#options;
+    for (const { address, device, hostAddress, services } of held) {
       const message = `announcing ${address} from node "${nodeName}" (${hostAddress} on ${device})`;
-      recorder.event(service, { type: 'Normal', reason: 'NodeAssigned', message });
+      for (const service of services)
+        if (this.#reported.get(address)?.includes(service.metadata.uid) !== true)
+          recorder.event(service, { type: 'Normal', reason: 'NodeAssigned', message });
+      this.#reported.set(
+        address,
+        services.map(({ metadata }) => metadata.uid),
+      );
     }
   }
 

@@ -7,6 +7,7 @@ import {
   maskedCidr,
   parseIp,
   parsePoolRange,
+  wellKnownLabels,
   type Cidr,
   type IpRange,
   type Lease,
@@ -14,7 +15,6 @@ import {
 } from '@naru/api';
 
 export const HOLDERS_ANNOTATION = 'naru.dev/announcers';
-const EXCLUDE_LABEL = 'node.kubernetes.io/exclude-from-external-load-balancers';
 /** The taint with which the cluster autoscaler announces that it will delete a node. */
 const TO_BE_DELETED_TAINT = 'ToBeDeletedByClusterAutoscaler';
 
@@ -111,7 +111,8 @@ export function isEligible(input: {
   if (names.length === 0) return endpointNodes === undefined;
   return names.some((name) => {
     const node = nodeOf(name);
-    if (node === undefined || isBeingDeleted(node) || node.metadata.labels?.[EXCLUDE_LABEL] !== undefined) return false;
+    if (node === undefined || isBeingDeleted(node)) return false;
+    if (node.metadata.labels?.[wellKnownLabels.excludeFromLoadBalancers] !== undefined) return false;
     return endpointNodes?.has(name) ?? true;
   });
 }

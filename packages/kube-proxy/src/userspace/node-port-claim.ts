@@ -8,7 +8,7 @@ import { createServer } from 'node:net';
 import { listeningSockets, socketInodesOf } from '@naru/node';
 import type { ListenerPlan } from '../plan/listener-plan.ts';
 
-type Port = Pick<ListenerPlan, 'protocol' | 'address' | 'port'>;
+type Port = Pick<ListenerPlan, 'protocol'> & { readonly address: string; readonly port: number };
 
 /** While other sockets open and close, up to one read of the kernel's table in a hundred skips an entry. */
 const TABLE_READS = 3;
@@ -29,7 +29,6 @@ export async function portsOf(pid: number): Promise<(port: Port) => boolean> {
   for (const protocol of ['tcp', 'udp'] as const)
     for (let i = 0; i < TABLE_READS; i++)
       for (const { address, port, inode } of await listeningSockets(pid, protocol))
-        if (own.has(inode)) keys.add(`${protocol}/${address ?? 'IPv6'}/${port}`);
-  return ({ protocol, address, port }) =>
-    keys.has(`${protocol.toLowerCase()}/${address.includes(':') ? 'IPv6' : address}/${port}`);
+        if (own.has(inode)) keys.add(`${protocol}/${address}/${port}`);
+  return ({ protocol, address, port }) => keys.has(`${protocol.toLowerCase()}/${address}/${port}`);
 }

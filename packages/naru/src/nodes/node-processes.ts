@@ -22,14 +22,19 @@ export const nodePortAddresses = (addresses: readonly string[]): string =>
  * The flags of a kube-proxy in the control plane's network namespace.
  * @param own a dual-stack list
  * @param servesHost whether it also serves NodePorts on localhost and the --listen addresses
+ * @param reserved more ports that Services may not take
  */
-export function hostProxyFlags(options: ClusterOptions, own: string, { servesHost }: { servesHost: boolean }): Flags {
+export function hostProxyFlags(
+  options: ClusterOptions,
+  own: string,
+  { servesHost, reserved = [] }: { servesHost: boolean; reserved?: readonly number[] },
+): Flags {
   const { portBase, listen, listenIpv6, ipFamily = 'ipv4' } = options;
   const ofHost = servesHost ? [LOOPBACK, listen, ipFamily === 'ipv4' ? undefined : '::1', listenIpv6] : [];
   const controlPlane = `${portBase}-${portBase + portOffsets.last}`;
   return {
     'nodeport-addresses': nodePortAddresses([...splitDualStack(own), ...ofHost.filter((each) => each !== undefined)]),
-    'reserved-ports': [controlPlane, KUBELET_HEALTH_PORT, KUBELET_PORT, KUBE_PROXY_HEALTH_PORT].join(),
+    'reserved-ports': [controlPlane, KUBELET_HEALTH_PORT, KUBELET_PORT, KUBE_PROXY_HEALTH_PORT, ...reserved].join(),
   };
 }
 

@@ -3,11 +3,13 @@ import {
   addonNames,
   controllerOf,
   familyOf,
+  INGRESS_PORTS_ANNOTATION,
   isControlledBy,
   isDns1035Label,
   keyOf,
   namespaceOf,
   newControllerRef,
+  portKeyOf,
   services,
   wellKnownLabels,
   type Endpoints,
@@ -113,11 +115,15 @@ export function withGatewayFields<T extends Service>(
   const [loadBalancerIP] = planned.requestedAddresses;
   const stale = new Set([
     COPIED_KEYS_ANNOTATION,
+    INGRESS_PORTS_ANNOTATION,
     ...(metadata.annotations?.[COPIED_KEYS_ANNOTATION]?.split(',') ?? []),
   ]);
   const kept = (map: Readonly<Record<string, string>> = {}): Record<string, string> =>
     Object.fromEntries(Object.entries(map).filter(([key]) => !stale.has(key)));
   const copied = Object.keys({ ...labels, ...annotations }).toSorted();
+  const shared = planned.listeners
+    .filter((each) => each.isShared && each.isDedicated)
+    .map(({ listener: { port } }) => portKeyOf({ port }));
   return {
     ...service,
     metadata: {
@@ -128,7 +134,12 @@ export function withGatewayFields<T extends Service>(
         ...(name.length <= LABEL_LENGTH_MAX ? { [GATEWAY_NAME_LABEL]: name } : {}),
         [MANAGED_BY_LABEL]: MANAGED_BY,
       },
-      annotations: { ...kept(metadata.annotations), ...annotations, [COPIED_KEYS_ANNOTATION]: copied.join(',') },
+      annotations: {
+        ...kept(metadata.annotations),
+        ...annotations,
+        [COPIED_KEYS_ANNOTATION]: copied.join(','),
+        ...(shared.length > 0 && { [INGRESS_PORTS_ANNOTATION]: [...new Set(shared)].join() }),
+      },
     },
     spec: {
       ...spec,

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { splitDualStack } from '@naru/api';
 import { LOOPBACK, nodeName } from '@naru/embedded/cluster-defaults';
+import { isDisabled } from '../../spec/addons.ts';
 import { containerNetwork, sharedNetwork, type ClusterNetwork } from '../../spec/container-network.ts';
 import { builtInImagesOf, loadCommandOf, type HostRuntime } from '../../spec/host-runtime.ts';
 import type { JoinOptions } from '../../spec/join-options.ts';
@@ -99,12 +100,16 @@ export function controlPlaneHostNodes(options: ClusterOptions, choice: HostNodeC
   const { settings, ...nodes } = hostNodes(node);
   const [{ address, kubelet, kubeProxy }] = settings;
   const routed = routedNetwork(containerNetwork({ ...options, nodes: 0 }));
-  const proxy = { ...hostProxyFlags(options, address, { servesHost: true }), ...kubeProxy };
+  const balancesOnNodes = lacksNodeRange && !isDisabled('load-balancer', options);
+  // The ingress binds ports 80 and 443 only once it has something to serve.
+  const reserved = balancesOnNodes && !isDisabled('ingress', options) ? [80, 443] : [];
+  const proxy = { ...hostProxyFlags(options, address, { servesHost: true, reserved }), ...kubeProxy };
   return {
     ...nodes,
     ...routed,
     ...(identity && { identity, network: { ...routed.network, ingressAddress: address }, apiserverAddresses: [] }),
     ...(lacksNodeRange && { hostTargets: splitDualStack(address) }),
+    ...(balancesOnNodes && { flags: { 'controller-manager': { 'load-balancer-on-nodes': 'true' } } }),
     hostAddress: node.nodeIp,
     hostIpv6: node.nodeIpv6,
     settings: [{ ...settings[0], kubelet: { 'container-runtime': 'remote', ...kubelet }, kubeProxy: proxy }],
