@@ -116,11 +116,17 @@ await t.test("load balancers on the nodes' addresses", async (t) => {
       ];
     };
     const ranges = { 'service.beta.kubernetes.io/load-balancer-source-ranges': `${worker}/32` };
-    await apply(...gateway('closed', 80, ranges), ...gateway('ranged', 8080, ranges), ...gateway('open', 80));
+    await apply(
+      ...gateway('closed', 80, ranges),
+      ...gateway('ranged', 8080, ranges),
+      ...gateway('open', 80),
+      ...gateway('other', 8081),
+    );
     await kubectl('wait', '--for=condition=Programmed', '--timeout=120s', 'gateway/open', 'gateway/ranged');
     t.equal(await kubectl('get', 'gateway', 'open', '-o=jsonpath={.status.addresses[*].value}'), server);
     await shows(get(server), /^pod/u);
     await shows(get(`${server}:8080`, 'worker'), /^pod/u);
+    await shows(get(`${server}:8081`), /^pod/u);
     await t.rejects(get(`${server}:8080`)(), { code: 28 });
     await kubectl('delete', 'gateway', 'open');
     await shows(get(server), /^(?!pod)/u);

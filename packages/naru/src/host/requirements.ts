@@ -13,6 +13,7 @@ import {
   tryProgramSync,
   withSystemPath,
 } from '@naru/node';
+import type { RegistryOptions } from '../spec/options.ts';
 import { missingForCgroups, requiredControllers } from './delegated-cgroup.ts';
 import { CNI_PLUGINS, uninstalled, type Program } from './packages.ts';
 import { describeUnmet, type Unmet } from './unmet.ts';
@@ -116,7 +117,9 @@ export async function unmetRequirements(userEnv: NodeJS.ProcessEnv): Promise<rea
 }
 
 /** The unmet requirement of a directory for containerd's images and containers, if any. The directory need not exist. */
-export function missingForImagesIn(dir: string): readonly string[] {
+export function missingForImagesIn(dir: string, registries?: RegistryOptions): readonly string[] {
+  // The user's configuration may select a snapshotter other than overlayfs.
+  if (registries?.containerdConfig) return [];
   const type = attempt(() => statfsSync(dir).type);
   if (type === undefined) return dirname(dir) === dir ? [] : missingForImagesIn(dirname(dir));
   const name = unsuitableFileSystems[type];

@@ -1,5 +1,6 @@
 /** Admits traffic to the cluster's own ports on this host, behind a firewall that drops incoming connections, such as ufw. */
-import { cidrSize, formatCidr, parsePoolRange, type Cidr, type IpFamilyName, type IpRange } from '@naru/api';
+import { cidrSize, familyOf, formatCidr, parsePoolRange, type Cidr, type IpFamilyName, type IpRange } from '@naru/api';
+import { readOrEmpty } from '@naru/node';
 import { portOffsets } from '../../spec/ports.ts';
 import { rulesIn, type Rule } from './firewall.ts';
 
@@ -40,5 +41,18 @@ export function poolRules(pool = ''): readonly Rule[] {
   return rulesIn(
     'IPv4',
     cidrs.map((each) => `INPUT -m conntrack --ctstate DNAT --ctorigdst ${formatCidr(each)} -j ACCEPT`),
+  );
+}
+
+/**
+ * Admits what kube-proxy forwards from the node's own addresses to a Gateway's socket, which has an ephemeral port. The host's own
+ * redirects to other ports stay subject to its firewall.
+ */
+export function gatewayRules(nodeIps: readonly string[]): readonly Rule[] {
+  const ports = readOrEmpty('/proc/sys/net/ipv4/ip_local_port_range').trim().replace(/\s+/u, ':');
+  return nodeIps.flatMap((each) =>
+    rulesIn(familyOf(each), [
+      `INPUT -p tcp --dport ${ports} -m conntrack --ctstate DNAT --ctorigdst ${each} -j ACCEPT`,
+    ]),
   );
 }

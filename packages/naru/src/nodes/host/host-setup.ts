@@ -24,9 +24,9 @@ import {
 import { addRules, iptablesOf, removeRules, rulesIn, type Rule } from '../../host/network/firewall.ts';
 import { enableForwarding, restoreSysctls, setSysctl } from '../../host/network/kernel-settings.ts';
 import { describeFirewalls } from '../../host/network/other-firewalls.ts';
-import { controlPlanePorts, inputRules, poolRules } from '../../host/network/own-ports.ts';
+import { controlPlanePorts, gatewayRules, inputRules, poolRules } from '../../host/network/own-ports.ts';
 import { componentCommand } from '../../host/processes/component-command.ts';
-import { missingAsRoot, missingForHostRuntime } from '../../host/requirements.ts';
+import { missingAsRoot, missingForHostRuntime, missingForImagesIn, refuseMissing } from '../../host/requirements.ts';
 import { listRanges } from '../../spec/address-ranges.ts';
 import type { ClusterNetwork } from '../../spec/container-network.ts';
 import { containerdSocket } from '../../spec/host-runtime.ts';
@@ -42,12 +42,11 @@ import { restorePodRules } from './pod-rules.ts';
  * Accepts forwarded pod traffic, and masquerades it when it leaves the pod CIDR, since outside hosts have no route to pod IPs. Pods
  * may also reach the kubelet and the control plane on this host.
  */
-function rulesOf(
-  { bridge, portBase, loadBalancerPool }: HostNode,
-  network: AddressRanges & Pick<ClusterNetwork, 'cni'>,
-): readonly Rule[] {
-  const ofPool = poolRules(loadBalancerPool);
-  if (network.cni === 'none') return ofPool;
+function rulesOf(node: HostNode, network: AddressRanges & Pick<ClusterNetwork, 'cni'>): readonly Rule[] {
+  const { bridge, portBase, loadBalancerPool } = node;
+  const withIngress = portBase === undefined ? [] : splitDualStack(nodeIpsOf(node));
+  const ofBalancers = [...poolRules(loadBalancerPool), ...gatewayRules(withIngress)];
+  if (network.cni === 'none') return ofBalancers;
   const ports = [`${KUBELET_PORT}/tcp`, ...(portBase === undefined ? [] : controlPlanePorts(portBase))];
   const ofPods = splitDualStack(network.podCidr).flatMap((podCidr) => [
     ...inputRules(familyOf(podCidr), bridge, ports),
@@ -60,7 +59,7 @@ function rulesOf(
       `POSTROUTING -t nat -s ${podCidr} ! -d ${podCidr} ! -o ${bridge} -j MASQUERADE`,
     ]),
   ]);
-  return [...ofPool, ...ofPods];
+  return [...ofBalancers, ...ofPods];
 }
 
 function hostParts(node: HostNode): HostParts {
@@ -129,7 +128,8 @@ export function hostNodeHost(node: HostNode, context: HostContext): NodeHost {
   };
   return {
     check() {
-      if (hostRuntime === undefined) requireContainers(env, wish);
+      if (hostRuntime === undefined)
+        refuseMissing(wish, [...missingAsRoot(env), ...missingForImagesIn(node.containerdDir, registries)]);
       refuseOtherOwner(claimant);
     },
     async prepare() {

@@ -46,9 +46,8 @@ export function containerNodesHost(
   };
   return {
     async check() {
-      // The user's configuration may select a snapshotter other than overlayfs.
-      const dirs = registries.containerdConfig ? [] : nodes.slice(0, 1).map(({ containerdDir }) => containerdDir);
-      const missing = [...(await unmetRequirements(env)).map(describeUnmet), ...dirs.flatMap(missingForImagesIn)];
+      const ofDisk = nodes.slice(0, 1).flatMap(({ containerdDir }) => missingForImagesIn(containerdDir, registries));
+      const missing = [...(await unmetRequirements(env)).map(describeUnmet), ...ofDisk];
       refuseMissing('--runtime containerd', missing);
       if (place.namespaces === undefined) refuseOtherOwner(claimant);
     },
