@@ -1,10 +1,12 @@
 // The test runner. It ends with the line `N passed, N failed, N skipped`, and exits 0 only if nothing failed and something passed.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { isSourceRequested, makeBundles } from '@naru/bundler';
+import { SERVER_DATA_DIR } from '../packages/naru/src/base/default-data-dir.ts';
 import { reportCoverage, startCoverage } from './coverage.ts';
 import { PassedTests, revisionOf } from './passed-tests.ts';
 import { ensurePrograms, ensureSystemPrograms } from './programs.ts';
@@ -100,6 +102,12 @@ const files = values.resume ? selected.filter(({ path }) => !passed.has(path)) :
 if (values.help || values.list) {
   process.stdout.write(values.help ? usage : files.map(({ path }) => `${path}\n`).join(''));
   process.exit(0);
+}
+if (process.getuid?.() === 0 && existsSync(SERVER_DATA_DIR)) {
+  process.stderr.write(
+    `as root, the tests' commands would act on the cluster in ${SERVER_DATA_DIR}; run them without root, or on another machine\n`,
+  );
+  process.exit(2);
 }
 const resumed = values.resume ? `; ${selected.length - files.length} passed earlier` : '';
 process.stdout.write(`running ${files.length} test file${files.length === 1 ? '' : 's'} (${settings})${resumed}\n`);

@@ -63,7 +63,14 @@ await t.test('systemd accepts each kind of unit, and reads unusual paths unchang
     ['system', 'joined-node'],
     ['user', 'cluster'],
   ] as const) {
-    const paths = { dataDir: odd, realDataDir: '/mnt/real', path: `/bin:${odd}`, node: process.execPath, entry: main };
+    const paths = {
+      dataDir: odd,
+      realDataDir: '/mnt/real',
+      volumeDirs: [`/.d/x-y${odd}`],
+      path: `/bin:${odd}`,
+      node: process.execPath,
+      entry: main,
+    };
     writeFileSync(file, unitText({ ...paths, kind, scope }));
     const verify = async (level: string) =>
       await runProgram('systemd-analyze', [`--${scope}`, 'verify', '--man=no', file], {
@@ -79,8 +86,11 @@ await t.test('systemd accepts each kind of unit, and reads unusual paths unchang
     t.equal(words.split('\n').at(-2), `--data-dir=${odd}`);
     for (const setting of ['KillMode: process', 'Delegate: yes', 'TimeoutStartSec: infinity'])
       t.match(parsed, containing(setting));
-    if (scope === 'system')
-      for (const each of [odd, '/mnt/real']) t.match(parsed, containing(`RequiresMountsFor: ${each} `));
+    if (scope !== 'system') continue;
+    for (const each of [odd, '/mnt/real']) t.match(parsed, containing(`RequiresMountsFor: ${each} `));
+    const { stdout: mounts } = await runProgram('systemd-escape', ['--path', '--suffix=mount', '/.d', `/.d/x-y${odd}`]);
+    for (const each of mounts.trim().split(' '))
+      for (const relation of ['Wants', 'After']) t.match(parsed, containing(`${relation}: ${each} `));
   }
 });
 

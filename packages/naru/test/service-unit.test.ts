@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { unprivileged } from '@naru/testkit';
 import { notifyReady } from '../src/host/systemd/notify.ts';
-import { startsDataDir, unitName } from '../src/host/systemd/unit-file.ts';
+import { startsDataDir, unitName, unitText } from '../src/host/systemd/unit-file.ts';
 import { runCommand } from './run-command.ts';
 
 /** Records the commands that change something. A unit is active until it is stopped. */
@@ -92,6 +92,34 @@ await t.test('each data directory has its own unit, whichever path names it', as
   t.ok(exists(unitOf('other/data')));
   t.equal(unitName('/var/lib/naru'), 'naru.service');
   t.match(unitName(`/a/${'é %@'.repeat(60)}`), /^naru-[\da-f]{8}\.service$/u);
+});
+
+await t.test('NARU_DATA_DIR names the data directory, unless --data-dir does', async (t) => {
+  const { run, write, env } = setUp(t);
+  for (const dir of ['.naru', 'other']) write(`${dir}/cluster.json`, JSON.stringify(cluster));
+  const used = async (...flags: readonly string[]) =>
+    /--data-dir=\S+\/(\S+)$/mu.exec(await run('service', 'print', ...flags))?.[1];
+  env['NARU_DATA_DIR'] = '';
+  t.equal(await used(), '.naru');
+  env['NARU_DATA_DIR'] = 'data';
+  t.equal(await used(), 'data');
+  t.equal(await used('--data-dir=other'), 'other');
+});
+
+await t.test('without root, nothing becomes a server', async (t) => {
+  const { run, exists, calls } = setUp(t);
+  for (const command of ['server', 'join https://127.0.0.1:1 --service', 'restore absent.tar --service'])
+    await t.rejects(run(...command.split(' '), '--data-dir=new'), /a server requires root/u);
+  await t.rejects(run('server', '--runtime=process'), /unknown flag: --runtime/u);
+  t.notOk(exists('new'));
+  t.equal(calls(), '');
+});
+
+await t.test("a system unit waits for the volumes' disk, and does not require it", async (t) => {
+  const paths = { dataDir: '/d', realDataDir: '/d', path: '/bin', node: '/node', entry: '/naru.mjs' };
+  const text = unitText({ ...paths, volumeDirs: ['/mnt/my-é'], kind: 'cluster', scope: 'system' });
+  const units = String.raw`mnt.mount mnt-my\x2d\xc3\xa9.mount`;
+  t.strictSame(text.match(/^.*mnt.*$/gmu), [`Wants=${units}`, `After=${units}`]);
 });
 
 await t.test('uninstall stops the unit first, keeps the data, and works after the directory is gone', async (t) => {

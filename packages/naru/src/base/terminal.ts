@@ -1,7 +1,7 @@
 /** A command's context: its output, and the command lines that it suggests to the user. */
-import { resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import type { CommandLine } from '@naru/component';
+import { DATA_DIR_VARIABLE, defaultDataDir } from './default-data-dir.ts';
 import { invocation } from './installation.ts';
 import { launcherSettings } from './launcher-settings.ts';
 import { completeCommands, pathWord } from './shell.ts';
@@ -43,15 +43,15 @@ export function commandLine(command: string, context: Pick<CommandContext, 'data
   const { dataDir } = context;
   const onHost = launcherSettings(context.env)?.commandLine;
   if (onHost !== undefined) return onHost.join(command);
-  const isDefault = dataDir === resolve(context.cwd, DEFAULT_DATA_DIR);
+  const [name = ''] = command.split(' ', 1);
+  // The variable may have been set for this command only, and sudo drops it.
+  const isDefault = !context.env[DATA_DIR_VARIABLE] && dataDir === defaultDataDir(name, context.cwd);
   return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${pathWord(dataDir)}`}`;
 }
 
 /** Completes each `naru COMMAND` in a message for this data directory. */
 export const withCommands = (message: string, context: Parameters<typeof commandLine>[1]): string =>
   completeCommands(message, (command) => commandLine(command, context));
-
-export const DEFAULT_DATA_DIR = '.naru';
 
 /** The part of a command's context that the setup of the host needs. */
 export type HostContext = Pick<CommandContext, 'env' | 'print'>;

@@ -1,10 +1,13 @@
 /** The commands that start, stop and show a cluster. */
-import { UsageError, type FlagTable } from '@naru/component';
-import { valueOf } from '../base/command-line.ts';
+import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { formatFlags, valueOf } from '../base/command-line.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { START_TIMEOUT_MS, type UpRequest } from '../places/backend.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { optionsOfFlags } from '../spec/option-rows.ts';
 import { optionFlags, type ChosenOptions } from '../spec/options.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
+import { kindOf } from '../state/data-dir.ts';
 import { SUPERVISOR_LOG } from '../state/log-files.ts';
 import type { ControlAction } from '../supervisor/control/control-server.ts';
 import { COMPACT } from '../supervisor/processes/compact-process.ts';
@@ -57,10 +60,25 @@ const upFlags = {
   ...adoptFlag,
   timeout: {
     type: 'duration',
-    default: 120_000,
+    default: START_TIMEOUT_MS,
     description: 'How long to wait for the cluster to become ready; 0 for no limit.',
   },
 } as const satisfies FlagTable;
+
+/** @throws UsageError */
+function parseUp(values: FlagValues<typeof upFlags>, { cwd, line }: CommandContext): UpRequest {
+  const hostRuntime = parseHostRuntimeFlags(values, cwd);
+  const readOthers = async (): Promise<ChosenOptions> => ({
+    ...(values.runtime === undefined && hostRuntime.endpoint !== undefined ? { runtime: 'remote' } : {}),
+    etcd: parseEtcdFlags(values, cwd),
+    registries: await parseRegistryFlags(values, cwd),
+    backups: parseScheduleFlags(values, cwd),
+    extraConfig: givenExtraConfig(line.flags),
+  });
+  const { existing, force, 'when-ready': whenReady, 'node-ports': nodePorts } = values;
+  const chosen = optionsOfFlags(values);
+  return { ...parseStartFlags(values), chosen, readOthers, hostRuntime, existing, force, whenReady, nodePorts };
+}
 
 export const upCommand = command({
   summary: 'Create a cluster, or start an existing one',
@@ -82,25 +100,52 @@ Examples:
   naru up --compact --nodes 1                                          # for a small machine or CI
   naru up --data-dir ~/naru-2 --port-base 6540                         # a second cluster
   naru up --runtime docker                                             # run images, in a Docker container
-  sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images
-  sudo naru up --host-node --compact --data-dir /var/lib/naru          # a small server`,
+  sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images`,
   usage: 'naru up [flags]',
   flags: upFlags,
   stopsPods: true,
-  async run({ values, context: { cwd, line }, backend }) {
-    const chosen = optionsOfFlags(values);
-    const hostRuntime = parseHostRuntimeFlags(values, cwd);
-    const readOthers = async (): Promise<ChosenOptions> => ({
-      ...(values.runtime === undefined && hostRuntime.endpoint !== undefined ? { runtime: 'remote' } : {}),
-      etcd: parseEtcdFlags(values, cwd),
-      registries: await parseRegistryFlags(values, cwd),
-      backups: parseScheduleFlags(values, cwd),
-      extraConfig: givenExtraConfig(line.flags),
-    });
-    const { existing, force, 'when-ready': whenReady, 'node-ports': nodePorts } = values;
-    return await (
-      await backend()
-    ).up({ ...parseStartFlags(values), chosen, readOthers, hostRuntime, existing, force, whenReady, nodePorts });
+  async run({ values, context, backend }) {
+    const request = parseUp(values, context);
+    return await (await backend()).up(request);
+  },
+});
+
+/** The flags of `naru up` that `naru server` sets itself, or that are for other kinds of node. */
+const notForServer: ReadonlySet<string> = new Set([
+  'detach',
+  'existing',
+  'adopt',
+  'when-ready',
+  'host-node',
+  'runtime',
+  'nodes',
+  'node-ports',
+  'node-cidr',
+  'egress',
+  'host-images',
+  'private-host-path',
+] satisfies readonly (keyof typeof upFlags)[]);
+
+export const serverCommand = command({
+  summary: 'Make this machine a server: a cluster that starts at boot',
+  details: `Runs \`naru up --host-node\` in the systemd unit naru, and returns when the cluster is ready. The data
+is in /var/lib/naru, where the other commands find it when root runs them. Requires root.
+
+A new server is compact, unless it has --compact=false, --kv, --apiservers or --etcd-servers.
+To change options, run \`naru down\`, and then this command with the new flags.
+
+Examples:
+  sudo naru server
+  sudo naru server --local-volume-dir /mnt/data --load-balancer-pool 192.168.1.200-192.168.1.219`,
+  usage: 'naru server [flags]',
+  flags: Object.fromEntries(Object.entries(upFlags).filter(([name]) => !notForServer.has(name))) as FlagTable,
+  stopsPods: true,
+  async run({ context, backend }) {
+    const given = parseFlags(upFlags, formatFlags(context.line.flags));
+    const isSmall = (given.kv ?? given.apiservers ?? given['etcd-servers']) === undefined;
+    const compact = given.compact ?? (isSmall && kindOf(context.dataDir) === undefined ? true : undefined);
+    const request = parseUp({ ...given, compact, 'host-node': true, detach: true }, context);
+    return await (await backend()).up({ ...request, startsAtBoot: true });
   },
 });
 
@@ -179,7 +224,8 @@ export const resetCommand = command({
 and removes the entries that \`naru kubeconfig merge\` added to your kubeconfig.
 Volumes are kept and listed; a later \`naru restore\` or \`naru join\` finds them again.
 Scheduled backups and files that naru did not create are kept, and so are objects in an external etcd
-and the images in a runtime of the host. A running control-plane machine first leaves the control plane.`,
+and the images in a runtime of the host. A running control-plane machine first leaves the control plane.
+To delete a server, name its directory: --data-dir /var/lib/naru.`,
   usage: 'naru reset [flags]',
   flags: resetFlags,
   run: async ({ values, backend }) => await (await backend()).reset({ deletesVolumes: values.volumes }),
@@ -189,7 +235,7 @@ const installFlags = {
   ...dataDirFlag,
   timeout: {
     type: 'duration',
-    default: 120_000,
+    default: START_TIMEOUT_MS,
     description: 'How long `install` waits for readiness. The unit itself has no limit.',
   },
 } as const satisfies FlagTable;

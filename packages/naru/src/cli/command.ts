@@ -1,6 +1,9 @@
 /** The form of a command, and the flags that several commands have. */
+import { resolve } from 'node:path';
 import type { FlagTable, FlagValues, UsageError } from '@naru/component';
-import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
+import { valueOf } from '../base/command-line.ts';
+import { DATA_DIR_VARIABLE, defaultDataDir } from '../base/default-data-dir.ts';
+import type { CommandContext } from '../base/terminal.ts';
 import type { Backend, Outcome } from '../places/backend.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 
@@ -38,5 +41,21 @@ export const command = <const T extends FlagTable>(definition: Command<T>): Comm
 
 /** The flag by which every command selects its cluster. */
 export const dataDirFlag = {
-  'data-dir': { type: 'string', default: DEFAULT_DATA_DIR, description: "The cluster's data directory." },
+  'data-dir': { type: 'string', description: "The cluster's data directory. (default: see `naru --help`)" },
 } as const satisfies FlagTable;
+
+/** The flag by which a command that sets a machine up also makes it a server. */
+export const serviceFlag = {
+  service: {
+    type: 'boolean',
+    default: false,
+    description:
+      'Start the machine now and at each boot, as `naru server` does: in a systemd unit, and by default in /var/lib/naru.',
+  },
+} as const satisfies FlagTable;
+
+/** The absolute path of a command line's data directory. */
+export function dataDirOf({ line, cwd, env }: Pick<CommandContext, 'line' | 'cwd' | 'env'>, isService = false): string {
+  const named = valueOf(line, 'data-dir') ?? (env[DATA_DIR_VARIABLE] || undefined);
+  return named === undefined ? defaultDataDir(isService ? 'server' : line.name, cwd) : resolve(cwd, named);
+}

@@ -1,9 +1,7 @@
-import { resolve } from 'node:path';
 import { splitCommandLine } from '@naru/component';
-import { valueOf } from '../base/command-line.ts';
-import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
+import type { CommandContext } from '../base/terminal.ts';
 import { lastGoodMachine } from '../machine/saved-machine.ts';
-import { command, type Command } from './command.ts';
+import { command, dataDirOf, type Command } from './command.ts';
 import { completionScript, shells } from './completion-scripts.ts';
 
 /** Shells pass words as they were typed. This handles quotes, backslashes, variables and `~`, and runs nothing. */
@@ -23,7 +21,7 @@ async function namesAfter(
     flags,
     typed.filter((each) => each !== '=').map((each) => expand(each, env)),
   );
-  const machine = await lastGoodMachine(resolve(cwd, valueOf(line, 'data-dir') ?? DEFAULT_DATA_DIR));
+  const machine = await lastGoodMachine(dataDirOf({ line: { ...line, name: '' }, cwd, env }));
   return new Set(machine === undefined || line.words.length >= max ? [] : names?.(machine.processes, line.words));
 }
 

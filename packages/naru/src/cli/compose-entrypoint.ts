@@ -2,9 +2,9 @@
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join } from 'node:path';
 import { isAddon, splitDualStack } from '@naru/api';
-import { parseFlags, UsageError, writeDurably } from '@naru/component';
+import { parseFlags, splitCommandLine, UsageError, writeDurably } from '@naru/component';
 import { poll } from '@naru/component/poll';
 import { familiesOf, LOOPBACK, nodeName } from '@naru/embedded/cluster-defaults';
 import type { CommandContext } from '../base/terminal.ts';
@@ -33,6 +33,7 @@ import { ANY_ADDRESS, DNS_PORT, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
 import { overrideFlags, toArgs } from '../spec/process-spec.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { serviceCommand } from './cluster-commands.ts';
+import { dataDirOf } from './command.ts';
 import { joinCommand } from './node-commands.ts';
 import { disableAuthFlag, parseBackup, snapshotFlags } from './store-commands.ts';
 
@@ -113,7 +114,9 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
   const values = parseFlags(joinCommand.flags, flags);
   const name = (values['node-name'] ?? hostname()).toLowerCase();
   await declareHealthCheck(`http://${LOOPBACK}:${KUBELET_HEALTH_PORT}/healthz`);
-  const saved = await savedWorker(resolve(context.cwd, values['data-dir']));
+  const saved = await savedWorker(
+    dataDirOf({ ...context, line: { ...splitCommandLine(joinCommand.flags, flags), name: 'join' } }),
+  );
   // A node that has joined needs no token.
   if (saved === undefined && !(await waitForFiles([JOIN_FILE], context))) return 0;
   const ipFamily = readComposeIpFamily(dirname(JOIN_FILE));

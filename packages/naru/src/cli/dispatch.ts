@@ -1,8 +1,9 @@
 /** The table of commands, their help, and the step from a command line to a call. */
-import { resolve } from 'node:path';
 import { helpText, parseFlags, splitCommandLine, UsageError } from '@naru/component';
-import { formatFlags, valueOf } from '../base/command-line.ts';
-import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
+import { formatFlags } from '../base/command-line.ts';
+import { defaultDataDir, hasOnlyServerDataDir, SERVER_DATA_DIR } from '../base/default-data-dir.ts';
+import { NotRunningError } from '../base/errors.ts';
+import type { CommandContext } from '../base/terminal.ts';
 import {
   dashboardCommand,
   downCommand,
@@ -12,13 +13,14 @@ import {
   resetCommand,
   restartCommand,
   resumeCommand,
+  serverCommand,
   serviceCommand,
   statusCommand,
   unitActionNames,
   upCommand,
   upgradeCommand,
 } from './cluster-commands.ts';
-import type { Command } from './command.ts';
+import { dataDirOf, type Command } from './command.ts';
 import { completionCommand } from './completion-command.ts';
 import { doctorCommand } from './doctor-command.ts';
 import { envtestCommand } from './envtest-command.ts';
@@ -32,6 +34,7 @@ import { backupCommand, leaderCommand, memberCommand, restoreCommand, watchComma
 const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
   Cluster: {
     up: upCommand,
+    server: serverCommand,
     down: downCommand,
     upgrade: upgradeCommand,
     reset: resetCommand,
@@ -70,7 +73,9 @@ Usage: naru COMMAND [flags]
 
 ${sections.join('\n\n')}
 
-Commands select a cluster with --data-dir (default .naru in the current directory).
+Commands select a cluster with --data-dir. The default is $NARU_DATA_DIR, or else .naru in the current
+directory. If there is no .naru, root uses /var/lib/naru if that exists, except in \`reset\` and \`pki\`.
+\`naru server\` and --service use /var/lib/naru instead of .naru.
 
 Exit status:
   0    Success
@@ -80,6 +85,7 @@ Exit status:
   130  Aborted by a repeated Ctrl-C
 
 Environment:
+  NARU_DATA_DIR       The default of --data-dir.
   NARU_STOP_TIMEOUT   Seconds that a service manager allows between SIGTERM and SIGKILL. After a signal,
                       pod grace periods are cut to this time minus 30 s, but not below half of it.
   NODE_COMPILE_CACHE  Directory of naru's compile cache (default $XDG_CACHE_HOME/naru/compile or
@@ -111,9 +117,11 @@ export async function dispatch(
   if (definition === undefined)
     throw new UsageError(`unknown command: ${name}\nRun \`naru --help\` for a list of commands.`);
   const line = { ...splitCommandLine(definition.flags, argv), name };
-  const dataDir = resolve(terminal.cwd, valueOf(line, 'data-dir') ?? DEFAULT_DATA_DIR);
-  const context = { ...terminal, line, dataDir };
-  onContext?.(context);
+  const contextOf = (isService: boolean): CommandContext => {
+    const context = { ...terminal, line, dataDir: dataDirOf({ ...terminal, line }, isService) };
+    onContext?.(context);
+    return context;
+  };
   // A Compose service takes the flags of its component.
   const [service = '', ...flags] = argv;
   if (name === 'service' && /^[^-]/u.test(service) && !unitActionNames.some((each) => each === service)) {
@@ -121,7 +129,7 @@ export async function dispatch(
     const naru = async (args: readonly string[], output = {}): Promise<number> =>
       await dispatch(args, { ...terminal, ...output });
     const { runComposeService } = await import('./compose-entrypoint.ts');
-    return await runComposeService(service, { flags, context, naru });
+    return await runComposeService(service, { flags, context: contextOf(false), naru });
   }
   const { words } = line;
   const values = parseFlags(definition.flags, formatFlags(line.flags));
@@ -129,15 +137,17 @@ export async function dispatch(
   const [min, max] = definition.words ?? [0, 0];
   if (words.length > max) throw new UsageError(`unexpected argument: ${words[max]}\n${usageError().message}`);
   if (words.length < min) throw usageError();
-  return (
-    (await definition.run({
-      argv,
-      words,
-      values,
-      context,
-      usageError,
-      // Help and completion start faster without the backends.
-      backend: async () => await (await import('../places/open-backend.ts')).openBackend(context),
-    })) ?? 0
-  );
+  const context = contextOf(values['service'] === true);
+  // Help and completion start faster without the backends.
+  const backend = async () => await (await import('../places/open-backend.ts')).openBackend(context);
+  try {
+    return (await definition.run({ argv, words, values, context, usageError, backend })) ?? 0;
+  } catch (error) {
+    const { dataDir, cwd } = context;
+    const missesServer =
+      dataDir !== SERVER_DATA_DIR && dataDir === defaultDataDir(name, cwd) && hasOnlyServerDataDir(cwd);
+    if (error instanceof NotRunningError && missesServer)
+      error.message += `\nFor the cluster in ${SERVER_DATA_DIR}, use sudo.`;
+    throw error;
+  }
 }

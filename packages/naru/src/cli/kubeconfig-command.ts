@@ -21,7 +21,8 @@ export const kubeconfigCommand = command({
 All three entries are named naru-PORT-HASH, after the API server's port and the CA.
 
 FILE selects a cluster without a data directory here, such as one of Docker Compose: it is a copy of that
-cluster's admin.kubeconfig.`,
+cluster's admin.kubeconfig. It may be a pipe, for a file that only root can read:
+  sudo cat /var/lib/naru/admin.kubeconfig | naru kubeconfig merge /dev/stdin`,
   usage: 'naru kubeconfig merge|remove [FILE] [flags]',
   flags: kubeconfigFlags,
   words: [1, 2],

@@ -2,13 +2,13 @@
 import { dualStackProblem, findOfFamily, formatIp, parseIp, splitDualStack } from '@naru/api';
 import { invalidArgument, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { wellKnownServiceIps } from '@naru/embedded/cluster-defaults';
-import type { Backend, JoinRequest } from '../places/backend.ts';
+import { START_TIMEOUT_MS, type Backend, type JoinRequest } from '../places/backend.ts';
 import { createToken, deleteToken, listTokens, type JoinableCluster } from '../places/operations/tokens.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { joinOptionFlags, optionsOfFlags } from '../spec/option-rows.ts';
 import { cniModes } from '../spec/options.ts';
 import { kindOf } from '../state/data-dir.ts';
-import { command, dataDirFlag } from './command.ts';
+import { command, dataDirFlag, serviceFlag } from './command.ts';
 import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
 import { adoptFlag, hostRuntimeFlags, parseHostRuntimeFlags, parseStartFlags } from './start-flags.ts';
 
@@ -98,7 +98,8 @@ export const tokenCommand = command({
   list       List the tokens and their expiry times
   delete ID  Delete a token; ID is the whole token or the part before the dot
 
-\`create\` requires a cluster started with --listen, and with --runtime containerd or --container-runtime-endpoint.
+\`create\` requires a server, or a cluster started with --listen and with --runtime containerd or
+--container-runtime-endpoint. If this machine has a systemd unit, the printed command installs one too.
 The first token with --control-plane restarts the store members, one at a time, so that other machines can reach them.`,
   usage: 'naru token (create | list | delete ID) [flags]',
   flags: tokenFlags,
@@ -154,10 +155,11 @@ const joinFlags = {
   ...registryFlags,
   ...extraConfigFlag,
   detach: { type: 'boolean', default: false, description: 'Run in the background, and return when the node is ready.' },
+  ...serviceFlag,
   ...adoptFlag,
   timeout: {
     type: 'duration',
-    default: 120_000,
+    default: START_TIMEOUT_MS,
     description:
       'How long to wait for the node to become ready; 0 for no limit. A node that has joined keeps running after that if no API server answers.',
   },
@@ -200,7 +202,8 @@ A stopped machine can join its cluster again, also at a new address, and keeps i
     const role = { forControlPlane: values['control-plane'], certificateKey: values['certificate-key'] };
     const hostRuntime = parseHostRuntimeFlags(values, cwd);
     return await cluster.join({
-      ...parseStartFlags(values),
+      ...parseStartFlags({ ...values, detach: values.detach || values.service }),
+      startsAtBoot: values.service,
       ...role,
       rowOptions: optionsOfFlags(values),
       server,

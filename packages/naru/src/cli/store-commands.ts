@@ -4,7 +4,7 @@ import { dirname, resolve } from 'node:path';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import type { CommandContext } from '../base/terminal.ts';
 import type { BackupRequest } from '../places/backend.ts';
-import { command, dataDirFlag } from './command.ts';
+import { command, dataDirFlag, serviceFlag } from './command.ts';
 
 export const leaderCommand = command({
   summary: "Print the name of the store's leader",
@@ -119,6 +119,7 @@ const restoreFlags = {
       "Restore even if other control-plane machines still serve the cluster. If this is one of the cluster's machines, they stop. At another address, the copy gets no load balancer pool.",
   },
   ...disableAuthFlag,
+  ...serviceFlag,
   ...dataDirFlag,
 } as const satisfies FlagTable;
 
@@ -185,6 +186,8 @@ The previous data is kept in the data directory as kv-*.before-restore, with a n
   async run({ words: [name = ''], values, context, backend }) {
     const file = resolve(context.cwd, name);
     const { 'to-kv-raft': toKvRaft, 'replace-keys': replacesKeys, 'disable-auth': disableAuth, force } = values;
-    return await (await backend()).restore({ file, toKvRaft, replacesKeys, disableAuth, force });
+    return await (
+      await backend()
+    ).restore({ file, toKvRaft, replacesKeys, disableAuth, force, startsAtBoot: values.service });
   },
 });

@@ -33,6 +33,9 @@ const packages = {
 
 export type Program = keyof typeof packages;
 
+/** The dependencies of naru's Debian package. */
+export const debianPackages: ReadonlySet<string> = new Set(Object.values(packages).map((each) => each['apt-get']));
+
 /** Names only the packages of these programs: a distribution's containerd and runc conflict with Docker CE's containerd.io. */
 export function uninstalled(programs: readonly Program[], env: NodeJS.ProcessEnv): Unmet {
   const problem = `missing ${programs.join(', ')}`;

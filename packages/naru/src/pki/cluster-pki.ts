@@ -75,7 +75,9 @@ interface Identity extends KeyPairPem {
 export async function readIdentity(path: string, preferred: string | undefined): Promise<Identity | undefined> {
   try {
     const current = await readKubeconfig(path);
-    const context = await readKubeconfig(path, { context: preferred }).catch(() => current);
+    // Without a preferred context, the path may be a pipe, which can be read only once.
+    const context =
+      preferred === undefined ? current : await readKubeconfig(path, { context: preferred }).catch(() => current);
     const { ca = '', cert = '', key = '' } = await kubeconfigTls(path, context);
     return isKeyPair({ cert, key }) ? { server: context.cluster.server, ca, cert, key } : undefined;
   } catch {

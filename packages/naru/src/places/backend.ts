@@ -8,10 +8,15 @@ import type { RowOptions } from '../spec/options.ts';
 import type { BackupTarget } from '../store/take-backup.ts';
 import type { ControlAction } from '../supervisor/control/control-server.ts';
 
+/** The default time for a machine to become ready. */
+export const START_TIMEOUT_MS = 120_000;
+
 export interface StartRequest {
   readonly detach: boolean;
   readonly adopt: boolean;
   readonly timeoutMs: number;
+  /** Installs the machine's systemd unit, and starts it there. Requires `detach`. */
+  readonly startsAtBoot?: boolean;
   /** Replaces the example commands. */
   readonly whenReady?: string | undefined;
 }
@@ -54,6 +59,8 @@ export interface RestoreRequest {
   readonly replacesKeys: boolean;
   readonly force: boolean;
   readonly disableAuth: boolean;
+  /** Afterwards, installs the machine's systemd unit, and starts it. */
+  readonly startsAtBoot?: boolean;
 }
 
 export interface MemberRequest {

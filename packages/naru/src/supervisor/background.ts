@@ -7,6 +7,7 @@ import { commandFile } from '../base/installation.ts';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
 import { componentCommand, mallocSettings } from '../host/processes/component-command.ts';
 import { findUnit, type InstalledUnit } from '../host/systemd/installed-unit.ts';
+import { savedMachine } from '../machine/saved-machine.ts';
 import { startCommandOf } from '../state/data-dir.ts';
 import { logFileOf, prepareLogs, SUPERVISOR_LOG } from '../state/log-files.ts';
 import { ControlClient } from './control/control-client.ts';
@@ -105,7 +106,7 @@ async function startUnit(
 ): Promise<ClusterStatus | undefined> {
   const { print } = context;
   const { dataDir } = unit.settings;
-  if (await unit.refresh()) print(`updated ${unit.file}`);
+  if (await unit.refresh((await savedMachine(dataDir)).options)) print(`updated ${unit.file}`);
   print(`starting ${unit.name}`);
   await prepareLogs(dataDir, [SUPERVISOR_LOG]);
   const pointer = `systemd runs the supervisor: ${unit.journalCommand}\n`;

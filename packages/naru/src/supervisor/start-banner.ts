@@ -1,7 +1,7 @@
 /** The lines that `naru up` prints when the cluster is ready, whatever its runtime. */
 import { join } from 'node:path';
 import { lowestBindablePort } from '@naru/node';
-import { root } from '../base/installation.ts';
+import { invocation, root } from '../base/installation.ts';
 import { pathWord } from '../base/shell.ts';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
 import { isNotifying } from '../host/systemd/notify.ts';
@@ -42,6 +42,22 @@ export function backgroundLines(context: CommandContext): readonly string[] {
     `  To watch the store: ${commandLine('watch', context)}`,
     `  To stop the cluster: ${commandLine('down', context)}`,
   ];
+}
+
+/** Replaces the example commands for a server, whose kubeconfig only root can read. */
+export function serverText({ readySeconds }: ClusterStatus, context: CommandContext): string {
+  const { SUDO_USER: user, ...env } = context.env;
+  const kubeconfig = pathWord(join(context.dataDir, files.adminKubeconfig));
+  const merge =
+    user === undefined
+      ? commandLine('kubeconfig merge', context)
+      : `sudo cat ${kubeconfig} | ${invocation({ ...context, env })} kubeconfig merge /dev/stdin`;
+  return [
+    `ready in ${readySeconds?.toFixed(1)} s. The server starts at each boot.`,
+    `  To use kubectl: ${merge}`,
+    `  To see its state: ${commandLine('status', context)}`,
+    `  To add a machine: ${commandLine('token create', context)}`,
+  ].join('\n');
 }
 
 export function networkPluginNotice({ options, podCidr }: ControlPlane): readonly string[] {

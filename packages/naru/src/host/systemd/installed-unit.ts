@@ -1,19 +1,15 @@
-import { existsSync, realpathSync } from 'node:fs';
 import { readFile, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import { serviceEntry } from '../../base/installation.ts';
-import { files } from '../../spec/data-dir-layout.ts';
+import type { NodeOptions } from '../../spec/options.ts';
+import { kindOf } from '../../state/data-dir.ts';
+import { diskVolumesOf } from '../../state/volume-directories.ts';
 import { ServiceManager } from './service-manager.ts';
-import { settingsOf, unitText, type Scope, type UnitSettings } from './unit-file.ts';
+import { settingsOf, unitText, type UnitSettings } from './unit-file.ts';
 
-/** The text of a unit that runs this installation of naru. @throws UsageError if a path cannot be written in a unit */
-export function currentUnitText(settings: UnitSettings, scope: Scope): string {
-  const kind = existsSync(join(settings.dataDir, files.joinedNode)) ? 'joined-node' : 'cluster';
-  const realDataDir = realpathSync(settings.dataDir);
-  return unitText({ ...settings, realDataDir, kind, scope, node: process.execPath, entry: serviceEntry });
-}
+const resolved = async (path: string): Promise<string> => await realpath(path).catch(() => path);
 
 /** The unit that naru manages for a data directory. Its methods throw a RefusedError if systemctl fails. */
 export class InstalledUnit {
@@ -36,12 +32,27 @@ export class InstalledUnit {
     return ['journalctl', ...this.#manager.flags, '--unit', this.name].join(' ');
   }
 
+  /** The text of a unit that runs this installation of naru. @throws UsageError if a path cannot be written in a unit */
+  async text(options: NodeOptions): Promise<string> {
+    const { dataDir } = this.settings;
+    const volumeDir = diskVolumesOf(options);
+    return unitText({
+      ...this.settings,
+      realDataDir: await resolved(dataDir),
+      volumeDirs: volumeDir === undefined ? [] : [volumeDir, await resolved(volumeDir)],
+      kind: kindOf(dataDir) ?? 'cluster',
+      scope: this.#manager.scope,
+      node: process.execPath,
+      entry: serviceEntry,
+    });
+  }
+
   /**
    * Writes the unit, so that its next start runs this installation. A running supervisor is not affected.
    * @returns whether the file has changed
    */
-  async refresh(): Promise<boolean> {
-    const text = currentUnitText(this.settings, this.#manager.scope);
+  async refresh(options: NodeOptions): Promise<boolean> {
+    const text = await this.text(options);
     if (text === (await readFile(this.file, 'utf8').catch(() => undefined))) return false;
     await writeDurably(this.file, text, { mode: 0o644 }).catch((cause: Error) => {
       throw new RefusedError(`failed to write ${this.file}: ${cause.message}`, { cause });
@@ -88,7 +99,6 @@ export class InstalledUnit {
 /** Finds the current user's unit for a data directory, which may have been deleted or be named through a symbolic link. */
 export async function findUnit(dataDir: string, env: NodeJS.ProcessEnv): Promise<InstalledUnit | undefined> {
   const manager = new ServiceManager(env);
-  const resolved = async (path: string): Promise<string> => await realpath(path).catch(() => path);
   for (const { name, text } of await manager.services()) {
     const settings = settingsOf(text);
     if (settings !== undefined && (await resolved(settings.dataDir)) === (await resolved(dataDir)))

@@ -2,8 +2,10 @@
 import { createHash } from 'node:crypto';
 import { basename, join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { SERVER_DATA_DIR } from '../../base/default-data-dir.ts';
 import { MUST_NOT_SERVE_EXIT } from '../../base/errors.ts';
 import { files, type DataDirKind } from '../../spec/data-dir-layout.ts';
+import { mallocSettings } from '../processes/component-command.ts';
 
 /** The systemd instance that runs a unit: the host's, or the current user's. */
 export type Scope = 'system' | 'user';
@@ -18,6 +20,8 @@ export interface UnitSettings {
 export interface UnitOptions extends UnitSettings {
   /** `dataDir` with its symbolic links resolved, which systemd does not do to find mounts. */
   readonly realDataDir: string;
+  /** The paths of the directory for volumes on another disk, with and without its symbolic links. */
+  readonly volumeDirs: readonly string[];
   readonly kind: DataDirKind;
   readonly scope: Scope;
   /** The absolute paths of Node and of the CLI's entry file. */
@@ -25,7 +29,6 @@ export interface UnitOptions extends UnitSettings {
   readonly entry: string;
 }
 
-const STANDARD_DATA_DIR = '/var/lib/naru';
 const NAME_PART_MAX = 32;
 const HEADER = '# Managed by naru: ';
 /** Pods get up to 120 s of it; see `followStopLimits`. */
@@ -41,7 +44,7 @@ const startedBefore = [
 ] as const;
 
 export function unitName(dataDir: string): string {
-  if (dataDir === STANDARD_DATA_DIR) return 'naru.service';
+  if (dataDir === SERVER_DATA_DIR) return 'naru.service';
   const words = basename(dataDir).slice(0, NAME_PART_MAX).match(/\w+/gu) ?? [];
   const hash = createHash('sha256').update(dataDir).digest('hex').slice(0, 8);
   return `${['naru', ...words.filter((each) => each !== 'naru'), hash].join('-')}.service`;
@@ -66,8 +69,27 @@ function commandLine(program: string, args: readonly string[]): string {
   return [program, ...args.map((each) => each.replaceAll('$', '$$$$'))].map(word).join(' ');
 }
 
+/** The names that the mount units of a directory and its ancestors would have, escaped as in systemd.unit(5). */
+function mountUnitsOf(dir: string): readonly string[] {
+  const hex = (text: string): string => Buffer.from(text).toString('hex').replaceAll(/../gu, '\\x$&');
+  const parts = dir
+    .split('/')
+    .filter((each) => each !== '')
+    .map((each) => each.replaceAll(/[^\w:.]/gu, hex));
+  return parts.map((_, i) => `${parts.slice(0, i + 1).join('-')}.mount`.replace(/^\./u, hex));
+}
+
+/**
+ * Waits for the volumes' disk, but also starts without it, so that the other pods run. RequiresMountsFor would not, and
+ * WantsMountsFor needs systemd 256.
+ */
+function wantsMountsFor(dirs: readonly string[]): readonly string[] {
+  const units = [...new Set(dirs.flatMap(mountUnitsOf))].join(' ');
+  return units === '' ? [] : [`Wants=${units}`, `After=${units}`];
+}
+
 /** @throws UsageError if a path cannot be written in a unit */
-export function unitText({ dataDir, realDataDir, path, kind, scope, node, entry }: UnitOptions): string {
+export function unitText({ dataDir, realDataDir, volumeDirs, path, kind, scope, node, entry }: UnitOptions): string {
   const isCluster = kind === 'cluster';
   const start = [...(isCluster ? ['up', '--existing'] : ['join']), '--adopt', '--timeout=0', `--data-dir=${dataDir}`];
   const ofSystem = (...lines: readonly string[]): readonly string[] => (scope === 'system' ? lines : []);
@@ -81,6 +103,7 @@ export function unitText({ dataDir, realDataDir, path, kind, scope, node, entry 
       'Wants=network-online.target',
       ...startedBefore.map((each) => `After=${each}`),
       `RequiresMountsFor=${[...new Set([dataDir, realDataDir, node, entry])].map(word).join(' ')}`,
+      ...wantsMountsFor(volumeDirs),
     ),
     `ConditionPathExists=${literal(join(dataDir, isCluster ? files.cluster : files.joinedNode))}`,
     'StartLimitIntervalSec=0',
@@ -91,6 +114,7 @@ export function unitText({ dataDir, realDataDir, path, kind, scope, node, entry 
     'NotifyAccess=all',
     `ExecStart=${commandLine(node, [entry, ...start])}`,
     `Environment=${word(`PATH=${path}`)}`,
+    ...Object.entries(mallocSettings).map(([name, value]) => `Environment=${name}=${value}`),
     '# Other machines of the cluster may boot much later.',
     'TimeoutStartSec=infinity',
     'Restart=on-failure',

@@ -12,7 +12,7 @@ import type { NodeIdentity } from '../nodes.ts';
  */
 export function identifyHost(listen: string, before: NodeIdentity | undefined, fixed?: string): NodeIdentity {
   if (process.getuid?.() !== 0)
-    throw new UsageError('--host-node requires root; run the command with sudo, and with --data-dir /var/lib/naru');
+    throw new UsageError('--host-node requires root; run the command with sudo, or run `sudo naru server`');
   if (listen.startsWith('127.'))
     throw new UsageError(`--listen ${listen}: pods cannot reach a node on a loopback address`);
   const address = fixed ?? (listen === ANY_ADDRESS ? mainAddress(before?.address) : listen);

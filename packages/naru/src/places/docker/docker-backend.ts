@@ -119,11 +119,12 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
     );
   const cluster = new DockerCluster(record, context);
   const because = (reason: string) => unsupported(`the cluster in ${dataDir} runs in Docker: ${reason}`);
+  const unit = because('it needs no unit, because the Docker engine restarts a cluster that was started with --detach');
   /** In a temporary container if the cluster is stopped. */
   const run = async (): Promise<number> => await relay(await cluster.start(inner(context)), context);
   const passOn = async (): Promise<number> => await cluster.requireRunning().then(run);
   return {
-    up: async (request) => await launch(cluster, request, context),
+    up: async (request) => await (request.startsAtBoot === true ? unit() : launch(cluster, request, context)),
     down: async () => await down(cluster, context),
     reset: async (request) => await reset(cluster, { ...request, original }, context),
     kubeconfig: async (request) => await changeKubeconfig(request, context),
@@ -140,7 +141,7 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
       await writeWhole(file, snapshotOf(cluster, context));
       return await printSize(file, context);
     },
-    restore: async ({ file }) => await restore(cluster, file, context),
+    restore: async ({ file, startsAtBoot }) => await (startsAtBoot === true ? unit() : restore(cluster, file, context)),
     load: async (images) => await load(cluster, images, context),
     watch: passOn,
     dashboard: passOn,
@@ -157,7 +158,7 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
       'its image contains naru, so run `naru down` and then `naru up` to upgrade it, which restarts the pods',
     ),
     join: because('choose another --data-dir for the node'),
-    unit: because('it needs no unit, because the Docker engine restarts a cluster that was started with --detach'),
+    unit,
     pki: because('it issues its own certificates'),
   };
 }

@@ -237,7 +237,7 @@ async function formerMember(
 }
 
 /** The flags that also apply to a control-plane machine that has already joined. */
-const startFlags = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
+const startFlags = ['data-dir', 'detach', 'service', 'timeout', 'adopt', 'control-plane'];
 
 /** Whether the request names the cluster and the machine that the data directory already has. */
 async function isSameJoin(request: JoinRequest, { name, address }: NodeIdentity, dataDir: string): Promise<boolean> {

@@ -1,4 +1,5 @@
 /** A cluster or a joined node whose supervisor runs on this host. */
+import { UsageError } from '@naru/component';
 import { rotateBackups } from '../../backups/rotate-backups.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
@@ -8,12 +9,13 @@ import { kindOf } from '../../state/data-dir.ts';
 import { memberDataDirs } from '../../store/member-launch.ts';
 import { printSize } from '../../store/take-backup.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
-import type { Backend } from '../backend.ts';
+import { START_TIMEOUT_MS, type Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
 import { imageMethods } from '../operations/image-methods.ts';
 import { changeKubeconfig } from '../operations/merge-kubeconfig.ts';
 import { createToken, ownCluster } from '../operations/tokens.ts';
 import { down } from './down.ts';
+import { requireUnit } from './enable-unit.ts';
 import { joinMachine } from './join.ts';
 import { logs } from './logs.ts';
 import { reset } from './reset.ts';
@@ -39,11 +41,16 @@ export function localBackend(context: CommandContext): Backend {
         : { dataDirs: memberDataDirs(cluster.processes) },
   };
   const imageStores = async () => await (await savedMachine(dataDir)).nodes.openHost(context).imageStores();
+  const check = async ({ startsAtBoot }: { readonly startsAtBoot?: boolean }): Promise<void> => {
+    if (startsAtBoot !== true) return;
+    if (process.geteuid?.() !== 0) throw new UsageError('a server requires root; run the command with sudo');
+    await requireUnit(context);
+  };
   return {
     ...commonMethods(access, context),
     ...imageMethods(imageStores, context),
-    up: async (request) => await up(request, context),
-    join: async (request) => await joinMachine(request, context),
+    up: async (request) => await check(request).then(async () => await up(request, context)),
+    join: async (request) => await check(request).then(async () => await joinMachine(request, context)),
     down: async (graceMs) => await down(graceMs, context),
     upgrade: async (request) => await upgradeMachine(request, context),
     reset: async (request) => await reset(request, context),
@@ -56,7 +63,13 @@ export function localBackend(context: CommandContext): Backend {
       if (kindOf(dataDir) === undefined) throw new NotRunningError(`no cluster found in ${dataDir}`);
       await printSize(await rotateBackups(cluster, context), context);
     },
-    restore: async (request) => await restore(request, context),
+    async restore(request) {
+      await check(request);
+      await restore(request, context);
+      if (request.startsAtBoot !== true) return 0;
+      const start = { detach: true, adopt: false, startsAtBoot: true, timeoutMs: START_TIMEOUT_MS };
+      return await up({ ...start, existing: true, chosen: {}, hostRuntime: {} }, context);
+    },
     createToken: async (request) => await createToken(ownCluster(await controlPlane(), context), request, context),
     async control(action, name) {
       const names = await supervisor.act(action, name);

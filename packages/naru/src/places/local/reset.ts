@@ -1,6 +1,7 @@
 import { dirname, join, relative } from 'node:path';
 import { shellWord, UsageError } from '@naru/component';
 import { listBackups } from '../../backups/rotate-backups.ts';
+import { SERVER_DATA_DIR } from '../../base/default-data-dir.ts';
 import { describeFailure, RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
 import { findUnit } from '../../host/systemd/installed-unit.ts';
@@ -10,6 +11,7 @@ import { backupSettings, type BackupOptions } from '../../spec/options.ts';
 import {
   emptyDataDir,
   hasKeptVolumes,
+  kindOf,
   readOwnership,
   removeGitignore,
   removeIfUnused,
@@ -85,7 +87,12 @@ async function resetRemains(request: ResetRequest, context: CommandContext): Pro
   const { dataDir, env } = context;
   await stopUnit(context);
   await removeUnit(context);
-  if (!(await hasKeptVolumes(dataDir))) return context.print(`nothing to delete: no cluster found in ${dataDir}`);
+  if (!(await hasKeptVolumes(dataDir))) {
+    context.print(`nothing to delete: no cluster found in ${dataDir}`);
+    if (dataDir !== SERVER_DATA_DIR && kindOf(SERVER_DATA_DIR) !== undefined)
+      context.remark(`The cluster in ${SERVER_DATA_DIR} is deleted only if --data-dir names it.`);
+    return;
+  }
   await using _lock = isInNamespaces(env) ? undefined : await lockStopped(dataDir);
   const remains = await emptyDataDir(dataDir, undefined, request).catch(async (error: NodeJS.ErrnoException) => {
     // The containers of rootless nodes write files as the user's subordinate IDs.

@@ -149,7 +149,8 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
       context,
     );
     const kept = hadData ? `; the previous data is in ${join(dataDir, `kv-*.${suffix}`)}` : '';
-    context.print(`restored${kept}. Start the cluster with \`${commandLine('up', context)}\`.`);
+    const start = ` Start the cluster with \`${commandLine('up', context)}\`.`;
+    context.print(`restored${kept}.${request.startsAtBoot === true ? '' : start}`);
     if (etcd !== undefined) context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
   }
   for (const note of [...notes, ...describeFormer(former, controlPlane)]) context.remark(note);

@@ -23,17 +23,20 @@ import type { ClusterStatus } from '../../supervisor/supervisor.ts';
 import type { StartRequest } from '../backend.ts';
 import type { UserNamespaces } from '../place.ts';
 import { runLaunched } from '../rootless/rootlesskit.ts';
+import { describeOutsideUnit, enableUnit } from './enable-unit.ts';
 
 /** The result of a start if the supervisor already runs. `changes` are the options that the flags would have changed. */
 export async function reportRunning(
   what: 'cluster' | 'node',
-  { detach }: StartRequest,
+  { detach, startsAtBoot }: StartRequest,
   changes: readonly string[],
   context: CommandContext,
 ): Promise<number> {
   const { dataDir } = context;
   await new ControlClient(dataDir).refuseWhileStopping();
   context.print(`a ${what} is already running in ${dataDir}; see \`${commandLine('status', context)}\``);
+  if (startsAtBoot === true && !(await (await enableUnit(context)).isActive()))
+    context.print(describeOutsideUnit(context));
   if (changes.length > 0)
     context.remark(
       [`not applied, because that needs \`${commandLine('down', context)}\` first:`, ...changes].join('\n  '),
@@ -110,6 +113,7 @@ export async function startMachine(machine: Machine, start: Start, context: Comm
   const takesOver = adopt && (isAfterHandover(env) || (await findLeftovers(dataDir)).length > 0);
   if (!takesOver && !(await clearForStart(machine, start, context))) return 1;
   await start.prepare(takesOver);
+  if (start.request.startsAtBoot === true) await enableUnit(context);
   const launcher = await start.namespaces?.launcher();
   // The supervisor is another process, and takes the lock itself.
   if (launcher !== undefined || detach) await start.lock[Symbol.asyncDispose]();

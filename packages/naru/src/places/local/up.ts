@@ -23,7 +23,7 @@ import { claimDataDir } from '../../state/data-dir.ts';
 import { memberDataDirs } from '../../store/member-launch.ts';
 import { refuseUnreadableData } from '../../supervisor/check-config.ts';
 import { lockDataDir } from '../../supervisor/data-dir-lock.ts';
-import { backgroundLines, printReady } from '../../supervisor/start-banner.ts';
+import { backgroundLines, printReady, serverText } from '../../supervisor/start-banner.ts';
 import type { UpRequest } from '../backend.ts';
 import { namespacesToEnter } from '../rootless/rootless-place.ts';
 import { recordDroppedNodes, stopDroppedNodes } from './drop-nodes.ts';
@@ -126,6 +126,7 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
     prepare,
     lines: [`starting ${what} (API server: ${controlPlane.server})`],
     onDetached(status) {
+      if (request.startsAtBoot === true) return printReady(controlPlane, status, serverText(status, context), context);
       printReady(controlPlane, status, request.whenReady, context);
       for (const line of backgroundLines(context)) print(line);
     },

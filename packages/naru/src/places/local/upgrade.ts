@@ -44,6 +44,7 @@ const START_REQUEST_MS = 10_000;
 const TIMEOUT_MS_MAX = 7 * 24 * 3_600_000;
 
 interface Upgrade {
+  readonly machine: Machine;
   readonly dataDir: string;
   /** The command that starts the supervisor. */
   readonly start: readonly string[];
@@ -114,7 +115,7 @@ async function replaceSupervisor(upgrade: Upgrade, before: ClusterStatus | undef
       ({ pid } = await spawnSupervisor(args, context));
       context.print(`the supervisor now runs in the background; \`${commandLine('down', context)}\` stops it`);
     } else {
-      await unit.refresh();
+      await unit.refresh(upgrade.machine.options);
       // The loop below notices a failure. It does not wait for readiness, which may need the restarts.
       void unit.start(AbortSignal.timeout(START_REQUEST_MS)).catch(() => undefined);
     }
@@ -131,7 +132,7 @@ async function replaceSupervisor(upgrade: Upgrade, before: ClusterStatus | undef
   };
   const status = await poll(findSuccessor, Boolean, { timeoutMs, intervalMs: POLL_MS });
   if (status === undefined) throw stopped(upgrade, `the new supervisor did not answer in time; ${log}`);
-  await unit?.refresh();
+  await unit?.refresh(upgrade.machine.options);
   return status;
 }
 
@@ -213,7 +214,15 @@ export async function upgradeMachine(
       `no cluster is running in ${dataDir}; \`${commandLine(start[0], context)}\` starts it with the installed version`,
     );
   if (kindOf(dataDir) === undefined) throw new RefusedError(`${files.cluster} is missing from ${dataDir}`);
-  const upgrade: Upgrade = { dataDir, start, force, timeoutMs: Math.min(timeoutMs, TIMEOUT_MS_MAX), client, context };
+  const upgrade: Upgrade = {
+    machine,
+    dataDir,
+    start,
+    force,
+    timeoutMs: Math.min(timeoutMs, TIMEOUT_MS_MAX),
+    client,
+    context,
+  };
   if (before === undefined) requireSuccession(machine, pid, context);
   const members = controlPlane?.members.map(({ name }) => name) ?? [];
   const unhealthy = before?.processes.filter(({ state }) => state !== 'running') ?? [];

@@ -7,6 +7,7 @@ import { until } from '@naru/component/poll';
 import { damagedCredentials } from '../../base/errors.ts';
 import { formatTable, type CommandContext, type HostContext } from '../../base/terminal.ts';
 import { addressesOf, missingIpv6 } from '../../host/host-addresses.ts';
+import { findUnit } from '../../host/systemd/installed-unit.ts';
 import { reconfigure } from '../../machine/describe-machine.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { saveMachine } from '../../machine/saved-machine.ts';
@@ -103,17 +104,22 @@ export async function createToken(
   await untilProxyToken(client);
   await open();
   const flags = `--token ${token.id}.${token.secret} --ca-hash ${caCertHash(ca)}`;
+  // A machine that joins a server must start at boot too.
+  const isServer = (await findUnit(context.dataDir, context.env)) !== undefined;
+  const sudo = isServer && context.env['SUDO_USER'] !== undefined ? 'sudo ' : '';
+  const printJoin = (rest: string): void =>
+    context.print(`${sudo}naru join ${server} ${rest}${isServer ? ' --service' : ''}`);
   if (toOpen === undefined) {
     const hasOverlay = settings.network.cni === 'none' && settings.network.nodeCidr === undefined;
     context.remark(`To add a node, run this as root on another host${hasOverlay ? '' : ' in the same network'}:`);
-    return context.print(`naru join ${server} ${flags}`);
+    return printJoin(flags);
   }
   const certificateKey = newCertificateKey();
   await apply(client, await invitationObjects(toOpen, { id: token.id, secret, certificateKey }));
   context.remark(
     `To add a control-plane machine, run this as root on another host in the same network. Until ${expiration}, it gives full control of the cluster:`,
   );
-  context.print(`naru join ${server} --control-plane ${flags} --certificate-key ${certificateKey}`);
+  printJoin(`--control-plane ${flags} --certificate-key ${certificateKey}`);
 }
 
 const textOf = ({ data }: Secret, field: string): string => Buffer.from(data?.[field] ?? '', 'base64').toString();
