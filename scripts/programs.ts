@@ -463,7 +463,7 @@ export async function unpackDebian(
 }
 
 /** Runs `install` on a temporary directory, which then becomes `name` in the cache. @returns its path; undefined if that fails */
-async function ensureCached(name: string, install: (to: string) => Promise<void>): Promise<string | undefined> {
+export async function ensureCached(name: string, install: (to: string) => Promise<void>): Promise<string | undefined> {
   const dir = join(cache, name);
   if (await exists(dir)) return dir;
   await mkdir(cache, { recursive: true });

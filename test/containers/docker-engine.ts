@@ -13,7 +13,7 @@ import { basename, delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from '@naru/testkit';
 import { debianMirror, ensureDocker, onPath } from '../../scripts/programs.ts';
-import { copyNode } from '../e2e/node-copy.ts';
+import { copyNode } from '../../scripts/node-copy.ts';
 import { runBuild } from './image-build.ts';
 import { cachedArchive } from './image-cache.ts';
 

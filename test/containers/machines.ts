@@ -82,14 +82,36 @@ export class Machines implements AsyncDisposable {
     await ip('-n', this.namespaceOf('switch'), 'link', 'set', machine, 'master', 'br0');
   }
 
-  /** Gives a machine its own processes, mounts, /run, cgroups and hostname, and a network without rules or routes. Starts nothing. */
-  async boot(machine: string): Promise<void> {
+  /**
+   * Gives a machine its own processes, mounts, /run, cgroups and hostname, and a network without rules or routes.
+   * @param image a root file system, whose systemd the machine boots. Without one, it starts nothing
+   * @param connect configures the network before the machine boots
+   */
+  async boot(machine: string, image?: string, connect?: (namespace: string) => Promise<void>): Promise<void> {
     const networkNamespace = this.namespaceOf(machine);
     await ip('-n', this.namespaceOf('switch'), 'link', 'del', machine);
     await ip('netns', 'del', networkNamespace);
     await this.#createNetwork(machine);
     this.#wereBooted.add(machine);
-    this.#systems.set(machine, await MachineSystem.boot({ hostname: machine, networkNamespace }));
+    await connect?.(networkNamespace);
+    const systemd =
+      image === undefined ? undefined : { image, disk: join(this.#dir, `${machine}-disk`), shared: this.#dir };
+    this.#systems.set(machine, await MachineSystem.boot({ hostname: machine, networkNamespace, systemd }));
+  }
+
+  /** Shuts down a machine that runs systemd. */
+  async shutDown(machine: string): Promise<void> {
+    await this.within(
+      machine,
+      'systemd-run',
+      '--quiet',
+      '--on-active=100ms',
+      '--timer-property=AccuracySec=1ms',
+      'systemctl',
+      'poweroff',
+    );
+    await this.#systems.get(machine)?.exited;
+    await this.powerOff(machine);
   }
 
   /** Keeps a booted machine's changes to the system's directories from the host and the other machines, until it is powered off. */

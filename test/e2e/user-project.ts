@@ -3,7 +3,7 @@ import { delimiter, join } from 'node:path';
 import type { Test } from '@naru/testkit/tap';
 import { runProgram, type Result } from '@naru/testkit';
 import { ensureKubectl } from '../../scripts/programs.ts';
-import { copyNode } from './node-copy.ts';
+import { copyNode } from '../../scripts/node-copy.ts';
 import { env } from './tarball.ts';
 
 const NOBODY = 65_534;

@@ -17,7 +17,7 @@ import { onPath } from '../../scripts/programs.ts';
 import { DockerEngine } from '../containers/docker-engine.ts';
 import { appendToVolumes } from '../containers/volume-writer.ts';
 import { dashboardUrlIn } from '../e2e/browser.ts';
-import { copyNode } from '../e2e/node-copy.ts';
+import { copyNode } from '../../scripts/node-copy.ts';
 import { pretendPlatform } from '../e2e/other-platform.ts';
 import { quote, ShellSession } from '../e2e/shell-session.ts';
 import { prepareImages } from './docker-runtime-images.ts';

@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import { eventually } from '@naru/testkit';
 import { makeBundles } from '@naru/bundler';
 import { ensureKubectl } from '../../scripts/programs.ts';
-import { copyNode } from '../e2e/node-copy.ts';
+import { copyNode } from '../../scripts/node-copy.ts';
 import { quote } from '../e2e/shell-session.ts';
 
 const run = promisify(execFile);

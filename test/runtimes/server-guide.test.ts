@@ -1,55 +1,115 @@
-// docs/guides/server.md, from the installed package, on machines that are namespaces without a route out. Only systemctl is a fake.
+// docs/guides/server.md, with the Debian package, on fresh Debian 12 systems that run systemd in namespaces without a route out.
 import assert from 'node:assert/strict';
-import { existsSync, globSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { chmodSync, existsSync, globSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { removeTree } from '@naru/node';
 import { eventually, runProgram } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { definitionOf, gatewayResources } from '../../packages/ingress/test/gateway-fixtures.ts';
-import { ensureKubectl, ensureNetworkProgram, ensureSystemd } from '../../scripts/programs.ts';
+import { buildDebianPackage, dependencies, recommendations } from '../../scripts/debian/package.ts';
+import { ensureKubectl } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
+import { ADMIN, ensureDebianRoot } from '../containers/debian-root.ts';
 import { startMachines } from '../containers/machines.ts';
 import { stepsOf } from '../e2e/manual.ts';
-import { env, pack } from '../e2e/tarball.ts';
-import { fakeSystemctl } from './fake-systemctl.ts';
 
+const PAGE = 'docs/guides/server.md';
 const IMAGE = 'docker.io/library/busybox:1.37';
+const NODE = '/usr/lib/naru/node/bin/node';
 const patient = { deadlineMs: 120_000 };
 
 const { busybox } = await requireContainerd(t);
-await Promise.all([ensureKubectl(), ensureSystemd()]);
-await ensureNetworkProgram('ufw');
+const kubectl = await ensureKubectl();
+const image = await ensureDebianRoot([...dependencies, ...recommendations, 'ufw', 'curl']);
 const names = ['server', 'worker', 'laptop', 'spare'];
 const { machines, dir } = await startMachines(t, names);
 const [server = '', worker = '', laptop = '', spare = ''] = names.map((each) => machines.addressOf(each));
+const ipv6Of = (machine: string): string => `2001:db8::${names.indexOf(machine) + 1}`;
 const disk = join(dir, 'disk');
 
+async function addIpv6(machine: string): Promise<void> {
+  await runProgram('ip', [
+    '-n',
+    machines.namespaceOf(machine),
+    'address',
+    'add',
+    `${ipv6Of(machine)}/64`,
+    'dev',
+    'eth0',
+    'nodad',
+  ]);
+}
+
+async function boot(machine: string): Promise<void> {
+  await machines.boot(machine, image, async () => await addIpv6(machine));
+  await eventually(
+    async () => await machines.within(machine, 'systemctl', 'is-active', 'systemd-user-sessions'),
+    patient,
+  );
+}
+
+/** The second disk takes a while to appear, and the boot does not wait for it. The laptop stands in for dl.k8s.io. */
+async function setUp(machine: string): Promise<void> {
+  await boot(machine);
+  const script = `
+    printf '[Unit]\\nDefaultDependencies=no\\n[Service]\\nType=oneshot\\nRemainAfterExit=yes\\nExecStart=sleep 5\\n' > /etc/systemd/system/spin-up.service
+    echo '${disk} /mnt/data none bind,nofail,x-systemd.requires=spin-up.service' >> /etc/fstab
+    systemctl daemon-reload
+    mount --mkdir /mnt/data
+    echo '${laptop} dl.k8s.io' >> /etc/hosts
+    cat download.crt >> /usr/local/share/ca-certificates/download.crt
+    update-ca-certificates
+    echo 'APT::Get::Assume-Yes "true"; Acquire::Retries "0";' > /etc/apt/apt.conf.d/99test
+    ! command -v node`;
+  await machines.within(machine, 'sh', '-ec', script);
+}
+
 await t.test('Run a server', async (t) => {
-  const bin = await fakeSystemctl(t, dir);
-  writeFileSync(join(bin, 'sudo'), '#!/bin/sh\nexec "$@"\n', { mode: 0o755 });
-  await runProgram('npm', ['install', '--global', `--prefix=${dir}`, await pack(dir)], { env, timeoutMs: 600_000 });
+  chmodSync(dir, 0o777);
+  const first = await buildDebianPackage(dir);
   await writeBusyboxImage(join(dir, 'busybox.tar'), { name: IMAGE, busybox });
   mkdirSync(join(disk, 'photos'), { recursive: true });
-  for (const name of ['server', 'worker', 'spare']) {
-    await machines.boot(name);
-    machines.install(name, join(bin, 'naru'));
-    await machines.overlaySystem(name);
-  }
+  const certificate = `req -x509 -newkey rsa:2048 -nodes -keyout download.key -out download.crt -subj /CN=dl.k8s.io`;
+  await runProgram('openssl', certificate.split(' '), { cwd: dir });
+  const serve = `const fs = require('fs');
+    require('https').createServer({ key: fs.readFileSync('download.key'), cert: fs.readFileSync('download.crt') },
+      (_, response) => fs.createReadStream(process.argv[1]).pipe(response)).listen(443, () => console.log())`;
+  const downloads = machines.spawn('laptop', process.execPath, '-e', serve, kubectl);
+  t.teardown(() => void downloads.kill());
+  await once(downloads.stdout, 'data');
+  await addIpv6('laptop');
+  await setUp('server');
 
+  /** Runs a script in a login session of the machine's administrator, in the directory that all machines share. */
   const type = async (script: string, machine = 'server'): Promise<string> => {
-    const adapted = script
-      .replaceAll('/var/lib/naru', machines.dataDirOf(machine))
-      .replaceAll('/mnt/data', disk)
-      .replaceAll('192.168.1.10', server)
-      .replaceAll('192.168.1.11', worker)
-      .replaceAll('192.168.1.', '198.51.100.');
-    const variables = [`HOME=${dir}`, `PATH=${bin}:${env['PATH']}`];
-    return await machines.within(machine, 'env', '--unset=KUBECONFIG', ...variables, 'sh', '-ec', adapted);
+    const adapted = script.replaceAll('192.168.1.10', server).replaceAll('192.168.1.11', worker);
+    const session = [
+      '--quiet',
+      '--wait',
+      '--pipe',
+      '--collect',
+      '--same-dir',
+      `--uid=${ADMIN}`,
+      '--property=PAMName=login',
+    ];
+    // systemd-run would expand the script's variables.
+    const run = [
+      'sh',
+      '-c',
+      'echo "$0" | base64 -d > ~/script; exec sh -e ~/script'.replace('$', '$$$$'),
+      btoa(adapted),
+    ];
+    return await machines.within(machine, 'systemd-run', ...session, ...run);
   };
+  const unused = new Set((await stepsOf(PAGE)).map(({ script }) => script));
   const follow = async (heading: string, machine?: string): Promise<string> => {
     let output = '';
-    for (const { script } of await stepsOf('docs/guides/server.md', heading)) output += await type(script, machine);
+    for (const { script } of await stepsOf(PAGE, heading)) {
+      output += await type(script, machine);
+      unused.delete(script);
+    }
     return output;
   };
   const curl = async (...args: readonly string[]): Promise<string> =>
@@ -70,7 +130,7 @@ await t.test('Run a server', async (t) => {
       const udp = require('dgram').createSocket('udp4').bind(${port + 1});
       udp.on('message', (_, from) => udp.send(from.address, from.port, from.address));
       process.on('SIGTERM', () => process.exit())`;
-    const command = ['chroot', '/host', process.execPath, '-e', script];
+    const command = ['chroot', '/host', NODE, '-e', script];
     const containers = [{ name, image: IMAGE, command, ports, volumeMounts: [{ name: 'host', mountPath: '/host' }] }];
     const volumes = [{ name: 'host', hostPath: { path: '/' } }];
     return {
@@ -81,12 +141,25 @@ await t.test('Run a server', async (t) => {
     };
   };
 
-  await t.test('the cluster starts behind the firewall, with the host as its only node', async (t) => {
-    await follow('Turn on the firewall');
-    t.match(await follow('Start the cluster'), /^NAME +STATUS.*\nserver +Ready .*\n$/mu);
+  await t.test('two commands give a server, which other commands find', async (t) => {
+    t.match(await follow('Start the server'), /^ready in [\d.]+ s\. The server starts at each boot\.$/mu);
+    t.equal(await type('systemctl is-active naru; systemctl is-enabled naru'), 'active\nenabled\n');
+    t.match(await type('sudo naru status --check'), /^kubelet-1 .* running /mu);
+    await t.rejects(type('naru status'), /For the cluster in \/var\/lib\/naru, use sudo/u);
+    await t.rejects(type('mkdir -p ~/project/.naru; cd ~/project; sudo naru status'), /running in \S+project\/\.naru/u);
+    t.match(await type('sudo naru reset 2>&1'), /^nothing to delete.*\n.*only if --data-dir names it/u);
+    t.match(await type('sudo naru server'), /already running/u);
+    const overlay = 'cd /srv; mkdir l u w o; mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay o';
+    await t.rejects(type(`sudo sh -ec '${overlay}'; sudo naru server --data-dir /srv/o`), /is on overlayfs/u);
+    await follow('Change options');
+  });
+
+  await t.test('the host is the only node, and the firewall closes the API', async (t) => {
+    t.match(await follow('Install kubectl'), /^NAME +STATUS.*\nserver +Ready +control-plane .*\n$/mu);
     t.equal(await type(`kubectl get node server -o jsonpath='{.status.addresses[0].address}'`), server);
+    await follow('Turn on the firewall');
     await t.rejects(curl('--insecure', `https://${server}:6443/version`), { code: 28 }, 'the API is closed');
-    await type('sudo naru load busybox.tar --data-dir /var/lib/naru');
+    await type('sudo naru load busybox.tar');
   });
 
   await t.test(
@@ -116,7 +189,7 @@ await t.test('Run a server', async (t) => {
     await type('sudo ufw allow 8123/tcp');
     t.equal(await eventually(async () => await curl(`http://${server}:8123/`), patient), laptop);
     const ask = `const udp = require('dgram').createSocket('udp4');
-      udp.on('message', (text) => process.stdout.write(text, () => process.exit())).send('?', 53, '198.51.100.200');
+      udp.on('message', (text) => process.stdout.write(text, () => process.exit())).send('?', 53, '${server}');
       setTimeout(() => process.exit(1), 2000)`;
     t.equal(
       await eventually(async () => await machines.within('laptop', process.execPath, '-e', ask), patient),
@@ -124,37 +197,61 @@ await t.test('Run a server', async (t) => {
     );
   });
 
-  await t.test('the unit starts the cluster, and an upgrade keeps its containers', async (t) => {
+  await t.test('after a reboot, the server waits for its disk, and answers over IPv4 and IPv6', async (t) => {
     await follow('Back up');
-    await follow('Start at boot');
-    t.match(readFileSync(join(dir, 'notifications'), 'utf8'), /READY=1/u);
+    await machines.shutDown('server');
+    await boot('server');
     t.equal(await site(), 'Hello\n');
-    const containerId = async (): Promise<string> =>
-      await type(`kubectl get pods -l app=site -o jsonpath='{..containerStatuses[0].state.running.startedAt}'`);
-    const before = await eventually(async () => (await containerId()) || assert.fail('not running'), patient);
-    await type('sudo naru upgrade --data-dir /var/lib/naru');
-    t.equal(await containerId(), before);
-    t.equal(await site(), 'Hello\n');
-    await type('sudo naru status --check --data-dir /var/lib/naru');
+    t.equal(await site(`[${ipv6Of('server')}]`), 'Hello\n');
+    const timeOf = async (unit: string, property: string): Promise<number> =>
+      Number(await type(`systemctl show --value --property=${property}TimestampMonotonic ${unit}`));
+    const mounted = await timeOf('mnt-data.mount', 'ActiveEnter');
+    t.ok(mounted > 0 && mounted < (await timeOf('naru', 'ExecMainStart')));
   });
 
-  await t.test("a worker joins, and its pod reaches the server's Service by name", async (t) => {
-    const [command] = /^naru join .*$/mu.exec(await follow('Add a machine')) ?? assert.fail('no command');
-    await type(
-      `sudo ${command} --data-dir /var/lib/naru --detach; naru load busybox.tar --data-dir /var/lib/naru`,
-      'worker',
+  await t.test('a newer package restarts the processes, and no container', async (t) => {
+    const script = `dpkg-deb --raw-extract "$0" newer; mv "$0" older.deb
+      sed -i 's/^Version: .*/&.1/' newer/DEBIAN/control
+      dpkg-deb -Znone --build newer .; rm -r newer`;
+    await runProgram('sh', ['-ec', script, first], { cwd: dir });
+    await eventually(async () => await type('kubectl wait --for=condition=Ready pods --all'), patient);
+    const containers = async (): Promise<string> =>
+      await type(`pgrep -x 'httpd|pause'; kubectl get pods -o jsonpath='{..containerID} {..restartCount}'`);
+    const before = await containers();
+    t.match(await follow('Upgrade'), /^all \d+ processes run /mu);
+    t.equal(await containers(), before);
+    t.equal(await site(), 'Hello\n');
+    await type('sudo naru status --check');
+    t.equal(
+      await type(
+        `sudo sh -c 'grep -ls "/usr/lib/naru/.* (deleted)" $(pgrep -f "^/usr/lib/naru/.*mjs" | sed "s,.*,/proc/&/maps,")' || true`,
+      ),
+      '',
+      'no process runs the old files',
     );
-    await apply(echoPod('remote', 80, { nodeName: 'worker' }));
-    const fetch = async (): Promise<string> => await type('kubectl exec remote -- timeout 3 wget -qO- site.default');
-    t.equal(await eventually(fetch, patient), 'Hello\n');
   });
+
+  await t.test(
+    "a worker joins with the printed command, and after a power cut reaches the server's Service",
+    async (t) => {
+      const [command] = /^sudo naru join .*$/mu.exec(await follow('Add a machine')) ?? assert.fail('no command');
+      await setUp('worker');
+      await type(`sudo apt install ./naru_*.deb; ${command}; sudo naru load busybox.tar`, 'worker');
+      await machines.powerOff('worker');
+      await boot('worker');
+      await apply(echoPod('remote', 80, { nodeName: 'worker' }));
+      const fetch = async (): Promise<string> => await type('kubectl exec remote -- timeout 3 wget -qO- site.default');
+      t.equal(await eventually(fetch, patient), 'Hello\n');
+    },
+  );
 
   await t.test('cluster-dns answers the machines of the cluster, and no other', async (t) => {
     await type('sudo ufw allow 6446');
     const ask = `const resolver = new (require('dns').Resolver)({ timeout: 2000, tries: 1 });
       resolver.setServers(['${server}:6446']);
       resolver.resolve4('site.default.svc.cluster.local', (error) => console.log(error?.code ?? 'answered'))`;
-    const answerOn = async (name: string): Promise<string> => await machines.within(name, process.execPath, '-e', ask);
+    const answerOn = async (name: string): Promise<string> =>
+      await machines.within(name, name === 'laptop' ? process.execPath : NODE, '-e', ask);
     t.same(await Promise.all(['server', 'worker', 'laptop'].map(answerOn)), ['answered\n', 'answered\n', 'ETIMEOUT\n']);
   });
 
@@ -221,7 +318,7 @@ await t.test('Run a server', async (t) => {
       },
     );
     await eventually(async () => await type(`kubectl exec orders -- sh -c 'echo 42 > /data/count'`), patient);
-    const [{ script }] = await stepsOf('docs/guides/server.md', 'Back up');
+    const [{ script }] = await stepsOf(PAGE, 'Back up');
     t.match(
       await type(`exec 2>&1\n${script}`),
       /lacks the data of these claims:\n {2}default\/orders \(on worker\)\n\S/u,
@@ -253,10 +350,15 @@ await t.test('Run a server', async (t) => {
   });
 
   await t.test('a machine with another name and address restores the application with its volume', async (t) => {
-    await machines.wipe('server');
+    await machines.powerOff('server');
+    await setUp('spare');
+    await type('sudo apt install ./naru_*.deb', 'spare');
     await removeTree(join(disk, 'naru-volumes'));
     t.match(await follow('Restore on a new server', 'spare'), /restored the volume/u);
-    await type('sudo naru load busybox.tar --data-dir /var/lib/naru', 'spare');
+    await type('sudo naru load busybox.tar', 'spare');
+    await follow('Install kubectl', 'spare');
+    await machines.shutDown('spare');
+    await boot('spare');
     t.equal(await site(spare), 'Hello\n');
     t.equal(await type(`kubectl get node server -o jsonpath='{.status.addresses[0].address}'`, 'spare'), spare);
   });
@@ -264,33 +366,32 @@ await t.test('Run a server', async (t) => {
   await t.test(
     'the worker follows the server to its new address, and keeps its volume, also through a reset',
     async (t) => {
-      const [token, rejoin] = await stepsOf('docs/guides/server.md', 'Bring the workers along');
-      const [command] = /naru join .*$/mu.exec(await type(token.script, 'spare')) ?? assert.fail('no command');
-      const script = rejoin?.script.replace(/naru join \S+ --token TOKEN --ca-hash HASH/u, command) ?? '';
+      const [token, rejoin] = await stepsOf(PAGE, 'Bring the workers along');
+      const [command] = /sudo naru join .*$/mu.exec(await type(token.script, 'spare')) ?? assert.fail('no command');
+      const script =
+        rejoin?.script.replace(/sudo naru join \S+ --token TOKEN --ca-hash HASH --service/u, command) ?? '';
+      for (const each of [token, rejoin]) unused.delete(each?.script ?? '');
       const works = async (): Promise<string> => {
         const read = `kubectl exec orders -- sh -c 'cat /data/count && timeout 3 wget -qO- site.default'`;
         return await eventually(async () => await type(read, 'spare'), patient);
       };
       const other = command.replace(/sha256:\w+/u, `sha256:${'0'.repeat(64)}`);
-      await t.rejects(type(`${other} --data-dir /var/lib/naru`, 'worker'), /which has another CA/u);
-      await t.rejects(type(`${command} --data-dir /var/lib/naru --detach`, 'worker'), /the node is running/u);
+      await t.rejects(type(other, 'worker'), /which has another CA/u);
+      await t.rejects(type(command, 'worker'), /the node is running/u);
       await type(script, 'worker');
       t.equal(await works(), '42\nHello\n');
 
       t.match(
-        await type('naru reset --data-dir /var/lib/naru', 'worker'),
+        await type('sudo naru reset --data-dir /var/lib/naru', 'worker'),
         /kept these volumes.*\n.*\/node\/local-volumes\/pvc-/u,
       );
-      await type(
-        `${command} --data-dir /var/lib/naru --detach; naru load busybox.tar --data-dir /var/lib/naru`,
-        'worker',
-      );
+      await type(`${command}; sudo naru load busybox.tar`, 'worker');
       t.equal(await works(), '42\nHello\n');
     },
   );
 
   await t.test('status --check fails for a claim whose directory is missing', async (t) => {
-    const check = async (): Promise<string> => await type('naru status --check --data-dir /var/lib/naru', 'spare');
+    const check = async (): Promise<string> => await type('sudo naru status --check', 'spare');
     await eventually(check, patient);
     const [volume = ''] = globSync(join(disk, 'naru-volumes', 'pvc-*'));
     renameSync(volume, `${volume}.old`);
@@ -298,10 +399,34 @@ await t.test('Run a server', async (t) => {
     renameSync(`${volume}.old`, volume);
   });
 
+  await t.test('removing the package stops the server, and keeps its data', async (t) => {
+    await follow('Remove naru', 'spare');
+    t.equal(
+      await type(
+        `pgrep -l 'httpd|pause|containerd-shim|MainThread|node' || true; ls /etc/systemd/system | grep naru || true`,
+        'spare',
+      ),
+      '',
+    );
+    t.notMatch(await machines.networkStateOf('spare'), /naru|10\.96\.|10\.244\./u);
+    await type('sudo apt purge naru; sudo apt install ./naru_*.deb; sudo naru service install', 'spare');
+    t.equal(await site(spare), 'Hello\n');
+    t.strictSame([...unused], [], "all of the guide's commands have run");
+  });
+
   await t.test('a reset keeps the second disk', async (t) => {
-    t.match(await type('sudo naru reset --data-dir /var/lib/naru', 'spare'), /^deleted \S+\nkept the volumes in /u);
+    t.match(await type('sudo naru reset --data-dir /var/lib/naru', 'spare'), /^deleted \S+\nkept the volumes in /mu);
     t.equal(globSync('naru-volumes/pvc-*/index.html', { cwd: disk }).length, 1);
     t.ok(existsSync(join(disk, 'photos')));
     t.notMatch(await machines.networkStateOf('spare'), /naru|10\.96\.|10\.244\./u);
+  });
+
+  await t.test('with the package, a cluster without root runs images', async (t) => {
+    const script = `cd; naru up --detach --compact --nodes 1; naru load ${dir}/busybox.tar
+      export KUBECONFIG=.naru/admin.kubeconfig
+      kubectl run test --image=${IMAGE} --restart=Never -- echo from busybox
+      kubectl wait pod/test --for=jsonpath={.status.phase}=Succeeded --timeout=120s
+      kubectl logs test`;
+    t.match(await type(script, 'spare'), /^Runtime: containerd[^]*^from busybox$/mu);
   });
 });

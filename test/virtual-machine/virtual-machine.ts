@@ -16,7 +16,7 @@ import { makeBundles } from '@naru/bundler';
 import { isMachineLimit } from '../../scripts/machine-limits.ts';
 import { ensureMke2fs, ensureSystemd, ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';
 import { readTap, type TapReport } from '../../scripts/tap-report.ts';
-import { copyNode } from '../e2e/node-copy.ts';
+import { copyNode } from '../../scripts/node-copy.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 /** For each boot. */

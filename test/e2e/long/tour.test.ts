@@ -7,7 +7,7 @@ import t from '@naru/testkit/tap';
 import { ensureJq, ensureKubectl, onPath } from '../../../scripts/programs.ts';
 import { cloneInto } from '../clone.ts';
 import { commandsOf } from '../manual.ts';
-import { copyNode } from '../node-copy.ts';
+import { copyNode } from '../../../scripts/node-copy.ts';
 import { nodePortOf } from '../node-port.ts';
 import { quote, ShellSession } from '../shell-session.ts';
 import { followTour, followTutorial, untilShown } from '../tutorial.ts';
