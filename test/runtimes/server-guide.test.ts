@@ -421,6 +421,16 @@ await t.test('Run a server', async (t) => {
     t.notMatch(await machines.networkStateOf('spare'), /naru|10\.96\.|10\.244\./u);
   });
 
+  await t.test('a restore that leaves out the pool waits, so that the user can give it back', async (t) => {
+    const pool = '--load-balancer-pool 198.51.100.200-198.51.100.201';
+    const reset = 'sudo naru reset --data-dir /var/lib/naru';
+    await type(`sudo naru server ${pool}; sudo naru backup pool.tar --full; ${reset}`, 'spare');
+    const output = await type(`${reset}; sudo naru restore pool.tar --force --service 2>&1`, 'worker');
+    t.match(output, /Start the cluster with `sudo naru up --detach`[^]*has no load balancer pool/u);
+    t.equal(await type('systemctl is-enabled naru; systemctl is-active naru || true', 'worker'), 'enabled\ninactive\n');
+    t.equal(await type(`sudo naru up --detach ${pool} > /dev/null; systemctl is-active naru`, 'worker'), 'active\n');
+  });
+
   await t.test('with the package, a cluster without root runs images', async (t) => {
     const script = `cd; naru up --detach --compact --nodes 1; naru load ${dir}/busybox.tar
       export KUBECONFIG=.naru/admin.kubeconfig

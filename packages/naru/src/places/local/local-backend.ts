@@ -9,7 +9,7 @@ import { kindOf } from '../../state/data-dir.ts';
 import { memberDataDirs } from '../../store/member-launch.ts';
 import { printSize } from '../../store/take-backup.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
-import { START_TIMEOUT_MS, type Backend } from '../backend.ts';
+import type { Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
 import { imageMethods } from '../operations/image-methods.ts';
 import { changeKubeconfig } from '../operations/merge-kubeconfig.ts';
@@ -63,13 +63,7 @@ export function localBackend(context: CommandContext): Backend {
       if (kindOf(dataDir) === undefined) throw new NotRunningError(`no cluster found in ${dataDir}`);
       await printSize(await rotateBackups(cluster, context), context);
     },
-    async restore(request) {
-      await check(request);
-      await restore(request, context);
-      if (request.startsAtBoot !== true) return 0;
-      const start = { detach: true, adopt: false, startsAtBoot: true, timeoutMs: START_TIMEOUT_MS };
-      return await up({ ...start, existing: true, chosen: {}, hostRuntime: {} }, context);
-    },
+    restore: async (request) => await check(request).then(async () => await restore(request, context)),
     createToken: async (request) => await createToken(ownCluster(await controlPlane(), context), request, context),
     async control(action, name) {
       const names = await supervisor.act(action, name);

@@ -32,7 +32,9 @@ import { restoreMembers, type MemberPaths } from '../../store/restore-members.ts
 import { listNames } from '../../store/store-advice.ts';
 import { requireBackupFile, withTemporaryFile } from '../../store/take-backup.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
-import type { RestoreRequest } from '../backend.ts';
+import { START_TIMEOUT_MS, type RestoreRequest } from '../backend.ts';
+import { enableUnit } from './enable-unit.ts';
+import { up } from './up.ts';
 
 function pathsOf(member: ProcessSpec): MemberPaths {
   const current = memberDataDir(member.args);
@@ -97,7 +99,8 @@ function describeFormer(former: readonly ListedMachine[], { nodes }: ControlPlan
   ];
 }
 
-async function install(restoring: Restore, context: CommandContext): Promise<void> {
+/** @returns whether the cluster has lost its pool, which the user can give back only before its first start */
+async function install(restoring: Restore, context: CommandContext): Promise<boolean> {
   const { snapshot, before, backup, request } = restoring;
   const plan = backup && (await planRestore(backup, { dataDir: context.dataDir, replacesKeys: request.replacesKeys }));
   const planned = plan?.controlPlane ?? before;
@@ -115,6 +118,7 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
   const controlPlane = reconfigure(planned, { machines: undefined, etcd: keepsEtcd ? etcd : undefined });
   const prepare = await claimDataDir(dataDir, 'cluster');
   const notes = [...(plan?.notes ?? [])];
+  let leavesPool = false;
   const finish = async (store?: StoreMark): Promise<void> => {
     await plan?.install();
     if (adoptsOptions) await createDiskVolumes(options);
@@ -122,7 +126,7 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
     if (backup?.volumes !== undefined) await restoreVolumes(request.file, controlPlane, context);
     const contents = await inspectSnapshot(snapshot, controlPlane);
     notes.push(...describeClaims(contents, controlPlane));
-    const leavesPool = await mustLeavePool(plan, contents, request);
+    leavesPool = await mustLeavePool(plan, contents, request);
     if (leavesPool)
       notes.push(
         `This copy has no load balancer pool, because the cluster at ${plan?.formerAddress} may still use it. ` +
@@ -149,23 +153,35 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
       context,
     );
     const kept = hadData ? `; the previous data is in ${join(dataDir, `kv-*.${suffix}`)}` : '';
-    const start = ` Start the cluster with \`${commandLine('up', context)}\`.`;
-    context.print(`restored${kept}.${request.startsAtBoot === true ? '' : start}`);
+    const start = ` Start the cluster with \`${commandLine(request.startsAtBoot === true ? 'up --detach' : 'up', context)}\`.`;
+    context.print(`restored${kept}.${request.startsAtBoot === true && !leavesPool ? '' : start}`);
     if (etcd !== undefined) context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
   }
   for (const note of [...notes, ...describeFormer(former, controlPlane)]) context.remark(note);
+  return leavesPool;
 }
 
-export async function restore(request: RestoreRequest, context: CommandContext): Promise<void> {
+async function restoreFile(request: RestoreRequest, context: CommandContext): ReturnType<typeof install> {
   const { file, replacesKeys } = request;
   const { dataDir } = context;
   const before = await savedCluster(dataDir);
   requireBackupFile(file);
   await using _lock = await lockStopped(dataDir);
   if (await isArchive(file))
-    await withTemporaryFile(context, async (snapshot) => {
-      await install({ snapshot, before, backup: await readArchive(file, snapshot), request }, context);
-    });
-  else if (replacesKeys) throw new UsageError(`--replace-keys requires a full backup, and ${file} is not one`);
-  else await install({ snapshot: file, before, backup: undefined, request }, context);
+    return await withTemporaryFile(
+      context,
+      async (snapshot) =>
+        await install({ snapshot, before, backup: await readArchive(file, snapshot), request }, context),
+    );
+  if (replacesKeys) throw new UsageError(`--replace-keys requires a full backup, and ${file} is not one`);
+  return await install({ snapshot: file, before, backup: undefined, request }, context);
+}
+
+export async function restore(request: RestoreRequest, context: CommandContext): Promise<number> {
+  const hasLostPool = await restoreFile(request, context);
+  if (request.startsAtBoot !== true) return 0;
+  const start = { detach: true, adopt: false, startsAtBoot: true, timeoutMs: START_TIMEOUT_MS };
+  if (!hasLostPool) return await up({ ...start, existing: true, chosen: {}, hostRuntime: {} }, context);
+  await enableUnit(context);
+  return 0;
 }
