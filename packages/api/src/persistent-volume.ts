@@ -11,6 +11,17 @@ export const LOCAL_PROVISIONER = 'naru.dev/local';
 /** The names of the directories that hold its volumes: in the kubelet's root directory, and in `--local-volume-dir`. */
 export const localVolumeDirectories = { inRootDir: 'local-volumes', onDisk: 'naru-volumes' } as const;
 
+export const backupAnnotations = {
+  /** On a claim: `false` leaves its data out of scheduled backups. */
+  enabled: 'naru.dev/backup',
+  /** On a claim: the longest time for which a backup may pause its pods. */
+  pauseLimit: 'naru.dev/backup-pause-limit',
+  /** On a volume: the RFC 3339 time of its latest copy in the repository. */
+  lastBackup: 'naru.dev/last-backup',
+  /** On a volume: why that copy is not consistent. Absent if it is. */
+  inconsistency: 'naru.dev/last-backup-inconsistency',
+} as const;
+
 export const volumeAnnotations = {
   /** Deprecated. It takes precedence over a PersistentVolume's `spec.mountOptions`. */
   mountOptions: 'volume.beta.kubernetes.io/mount-options',

@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
-import { isDns1123Subdomain } from '@naru/api';
 import type { DelegatingAuthenticator } from '@naru/client';
 import {
   clientCertificateOptions,
@@ -27,6 +26,7 @@ import { statsSummary } from '../plan/stats-summary.ts';
 import { queryOf, serveStreams, type ContainerRoute } from '../streaming/streaming.ts';
 import { parseLogQuery, type LogQuery } from './log-query.ts';
 import type { NodeApi } from './node-api.ts';
+import { serveLocalVolumes } from './serve-local-volumes.ts';
 import { serveMetrics } from './serve-metrics.ts';
 import { serveSystemLogs } from './system-logs.ts';
 
@@ -100,7 +100,7 @@ export class KubeletServer implements AsyncDisposable {
     }));
     serveMetrics(this.#app, nodeOf);
     this.#serveSummary();
-    this.#serveLocalVolumes();
+    serveLocalVolumes(this.#app, (request) => nodeOf(request).localVolumes);
     if (options.enablesDebugging === false) this.#refuseDebugging();
     else this.#serveDebugging();
   }
@@ -137,32 +137,6 @@ export class KubeletServer implements AsyncDisposable {
           return statsSummary(...(await Promise.all([usage({ withClaims: true }), details()])));
         return statsSummary(await usage());
       },
-    });
-  }
-
-  /** A naru extension: the endpoints through which the local volume provisioner creates and deletes volumes. */
-  #serveLocalVolumes(): void {
-    type Run = (volumes: NodeApi['localVolumes'], name: string) => Promise<object>;
-    const serve = (method: 'PUT' | 'DELETE', run: Run): void => {
-      this.#app.route<{ Params: { name: string } }>({
-        method,
-        url: '/localVolumes/:name',
-        handler: async ({ params: { name }, raw }, reply) => {
-          const [problem] = isDns1123Subdomain(name);
-          // The provisioner puts the text into an event.
-          const fail = async (code: number, message: string): Promise<unknown> =>
-            await reply.code(code).type('text/plain; charset=utf-8').send(message);
-          if (problem !== undefined) return await fail(400, `invalid volume name: ${problem}`);
-          return await run(this.#nodeOf(raw).localVolumes, name).catch(
-            async (error: Error) => await fail(500, error.message),
-          );
-        },
-      });
-    };
-    serve('PUT', async (volumes, name) => ({ path: await volumes.create(name) }));
-    serve('DELETE', async (volumes, name) => {
-      await volumes.delete(name);
-      return {};
     });
   }
 

@@ -6,8 +6,8 @@ import type { Machine } from '../plan/node-status.ts';
 import type { Details } from '../plan/stats-summary.ts';
 import type { Usage } from '../plan/usage.ts';
 import type { StreamTargets } from '../streaming/stream-targets.ts';
-import type { LocalVolumes } from '../volume/local-volumes.ts';
 import type { KubeletAuthorizer } from './kubelet-authorizer.ts';
+import type { ServedVolumes } from './serve-local-volumes.ts';
 
 /** The backend of the kubelet API for one node. */
 export interface NodeApi {
@@ -23,7 +23,7 @@ export interface NodeApi {
   readonly details: () => Promise<Details | undefined>;
   readonly cadvisorSamples: () => Promise<readonly CadvisorSample[]>;
   readonly machine: () => Machine;
-  readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
+  readonly localVolumes: ServedVolumes;
   /** Finds a container's log file, or resolves with an HTTP error status and message. */
   readonly containerLog: (
     target: { readonly namespace: string; readonly pod: string; readonly container: string },
