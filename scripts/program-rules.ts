@@ -7,6 +7,7 @@ const spawners: Readonly<Record<string, readonly string[]>> = {
     'component/src/process/yarn-loader.ts',
     'explorer/src/process-tree.ts',
     'explorer/src/worker/stand-in/namespaces.ts',
+    'kubelet/src/backup/pause-processes.ts',
     'kubelet/src/node/logind.ts',
     'kubelet/src/runtime/process/',
     'kubelet/src/volume/access/helper-process.ts',

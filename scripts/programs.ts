@@ -73,6 +73,11 @@ export async function ensureJq(): Promise<string> {
   return (await onPath('jq')) ?? (await installDebian('jq', 'jq'));
 }
 
+/** restic, which writes and reads the backups in a repository. */
+export async function ensureRestic(): Promise<string> {
+  return (await onPath('restic')) ?? (await installDebian('restic', 'restic'));
+}
+
 /** setfacl and getfacl. */
 export async function ensureSetfacl(): Promise<string> {
   return (await onPath('setfacl')) ?? (await installDebian('setfacl', 'acl'));

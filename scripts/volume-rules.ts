@@ -22,6 +22,7 @@ const directUsers: Readonly<Record<string, readonly string[]>> = {
     'volume/volume-manager.ts',
   ],
   "the kubelet's own state, logs and sockets": [
+    'backup/',
     'certificate/',
     'devices/',
     'dra/',

@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import t from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { encodeArchive } from '../../packages/naru/src/backups/backup-archive.ts';
-import { findVolumes, restoreVolumes } from '../../packages/naru/src/backups/volume-backup.ts';
+import { findVolumes, packVolumes, restoreVolumes } from '../../packages/naru/src/backups/volume-backup.ts';
 import type { CommandContext } from '../../packages/naru/src/base/terminal.ts';
 import { describeCluster } from '../../packages/naru/src/machine/describe-machine.ts';
 import { defaultOptions } from '../../packages/naru/src/spec/options.ts';
@@ -29,7 +29,11 @@ await t.test("a volume's ACLs are backed up by number, so they do not depend on 
   const context = { print: (line: string) => t.comment(line), env: process.env } as CommandContext;
   const configuration = { options: undefined, keys: new Map(), files: [] };
   await pipeline(
-    encodeArchive(configuration, join(dataDir, 'snapshot'), findVolumes(cluster, context)),
+    encodeArchive(
+      configuration,
+      join(dataDir, 'snapshot'),
+      packVolumes(findVolumes(cluster), { controlPlane: cluster, contents: { volumes: [] } }, context),
+    ),
     createWriteStream(file),
   );
   t.notOk(readFileSync(file).includes(`user:${username}:`));

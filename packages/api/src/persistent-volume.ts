@@ -4,6 +4,7 @@ import { nodeSelectorTermMatches } from './node-selector.ts';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass, Volume } from './object.ts';
 import { claimNameOf } from './pod-references.ts';
 import { parseQuantity, type Quantity } from './quantity.ts';
+import { wellKnownLabels } from './well-known-names.ts';
 
 /** The built-in provisioner, whose volumes are directories on nodes. */
 export const LOCAL_PROVISIONER = 'naru.dev/local';
@@ -94,6 +95,21 @@ export function volumeMatchesNode({ spec }: PersistentVolume, node: Node): boole
 /** Whether naru's own provisioner has created the volume. */
 export const isLocalVolume = ({ metadata }: PersistentVolume): boolean =>
   metadata.annotations?.[volumeAnnotations.provisionedBy] === LOCAL_PROVISIONER;
+
+/** The node affinity of a volume that only one node has. */
+export const volumeOnNode = (hostname: string) => ({
+  required: {
+    nodeSelectorTerms: [{ matchExpressions: [{ key: wellKnownLabels.hostname, operator: 'In', values: [hostname] }] }],
+  },
+});
+
+/** Undefined unless the volume is bound to one node. */
+export function nodeOfVolume({ spec }: PersistentVolume): string | undefined {
+  const names = (spec?.nodeAffinity?.required?.nodeSelectorTerms ?? [])
+    .flatMap(({ matchExpressions = [] }) => matchExpressions)
+    .flatMap(({ key, operator, values = [] }) => (key === wellKnownLabels.hostname && operator === 'In' ? values : []));
+  return names.length === 1 ? names[0] : undefined;
+}
 
 export function hasVolumeMode({ spec }: PersistentVolume, claim: PersistentVolumeClaim): boolean {
   return (spec?.volumeMode ?? 'Filesystem') === (claim.spec?.volumeMode ?? 'Filesystem');

@@ -1,5 +1,5 @@
 /** Inspects stored data for the CLI. It uses the API server's and the store's own code, but starts neither. */
-import { attempt, type PersistentVolume, type Service } from '@naru/api';
+import { attempt, type Node, type PersistentVolume, type Service } from '@naru/api';
 import {
   isEncrypted,
   normalizePrefix,
@@ -19,6 +19,7 @@ export interface SnapshotContents {
   readonly undecryptable: readonly string[];
   readonly volumes: readonly PersistentVolume[];
   readonly services: readonly Service[];
+  readonly nodes: readonly Node[];
 }
 
 /**
@@ -31,7 +32,7 @@ export async function readSnapshotContents(
 ): Promise<SnapshotContents> {
   const root = normalizePrefix(etcdPrefix);
   const encryption = config === undefined ? undefined : attempt(() => parseEncryptionConfig(config, root));
-  const [undecryptable, volumes, services]: [string[], PersistentVolume[], Service[]] = [[], [], []];
+  const [undecryptable, volumes, services, nodes]: [string[], PersistentVolume[], Service[], Node[]] = [[], [], [], []];
   await visitSnapshotFile(snapshot, (key, value) => {
     if (!key.startsWith(`${root}/`)) return;
     const [path, plain] = [
@@ -43,6 +44,7 @@ export async function readSnapshotContents(
     if (plain === undefined) undecryptable.push(path);
     else if (path.startsWith('persistentvolumes/')) addTo(volumes);
     else if (path.startsWith('services/specs/')) addTo(services);
+    else if (path.startsWith('minions/')) addTo(nodes);
   });
-  return { undecryptable, volumes, services };
+  return { undecryptable, volumes, services, nodes };
 }

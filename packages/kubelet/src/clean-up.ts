@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import type { Client } from '@naru/client';
 import { messageOf, resolves, unlessAborted } from '@naru/component';
 import { mountsAt, mountsBelow, removeTree, restorePropagation, unmountTree } from '@naru/node';
+import { holdsDirOf } from './backup/backup-sessions.ts';
+import { resumePods } from './backup/pod-hold.ts';
 import { VolumeStuckError } from './errors.ts';
 import { CsiDrivers } from './volume/csi/csi-drivers.ts';
 import { hasCsiVolumes } from './volume/csi/csi-plugin.ts';
@@ -46,6 +48,7 @@ const entriesOf = (directory: string): readonly string[] => (existsSync(director
 export async function cleanUp(options: CleanUpOptions): Promise<readonly string[]> {
   const { runtime, rootDir } = options;
   if (!mayHaveContainers(runtime, rootDir)) return [];
+  await resumePods(holdsDirOf(rootDir));
   using access = new VolumeAccess(options);
   const errors = await stopPods(options, access).catch((error: unknown) => [messageOf(error)]);
   if (errors.length === 0) await removeTree(join(rootDir, 'network'));

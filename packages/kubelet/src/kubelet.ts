@@ -269,6 +269,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const node = (): Stored<Node> | undefined => this.#nodeAgent?.node;
     const staticPods = new StaticPods({ path, nodeName, node, client, workers, statuses, clock, logger, signal });
     informers.start(signal);
+    this.#inBackground(this.#parts.backups?.recover(opened.available) ?? Promise.resolve(), signal);
     await opened.available;
     if (path !== undefined) {
       // Static pods start before the informers sync, because the API server itself may be one.
@@ -495,6 +496,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       probeRegistry: this.#parts.probeRegistry ?? new Registry(),
       machine: this.#parts.machine,
       localVolumes: this.#parts.localVolumes,
+      backups: this.#parts.backups,
       streamTargets: this.#parts.streamTargets,
       containerLog: async ({ namespace, pod: name, container }, { previous }) => {
         const worker = this.#workers.find(namespace, name);

@@ -427,6 +427,8 @@ export interface RuntimeService extends AsyncDisposable {
   /** Combines CRI's ListContainers and ContainerStatus, since the kubelet always needs both. */
   listContainers(filter?: LabelFilter): Promise<readonly ContainerStatus[]>;
   containerStatus(containerId: string): Promise<ContainerStatus>;
+  /** The ID of a running container's first process on the host, from its verbose status. */
+  containerPid?(containerId: string): Promise<number | undefined>;
   /** Returns the resource usage of all running containers. */
   listContainerStats(): Promise<readonly ContainerStats[]>;
   /** Returns the disk usage of the writable layers of exited containers, as far as the runtime reports it. */

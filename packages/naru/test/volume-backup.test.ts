@@ -20,7 +20,7 @@ import { runProgram } from '@naru/testkit';
 import { slow } from '@naru/testkit/scale';
 import { encodeArchive, readArchive, writeVerified } from '../src/backups/backup-archive.ts';
 import { readKeys } from '../src/backups/cluster-keys.ts';
-import { checkVolumeTargets, findVolumes, restoreVolumes } from '../src/backups/volume-backup.ts';
+import { checkVolumeTargets, findVolumes, packVolumes, restoreVolumes } from '../src/backups/volume-backup.ts';
 import type { CommandContext } from '../src/base/terminal.ts';
 import { describeCluster } from '../src/machine/describe-machine.ts';
 import type { SavedOptions } from '../src/machine/saved-options.ts';
@@ -57,10 +57,13 @@ function put(volume: string, data: string | Buffer): void {
 async function backUp(options: SavedOptions, env = process.env): Promise<string> {
   const file = `${options.dataDir}.tar`;
   const configuration = { options: undefined, keys: await readKeys(pki), files: [] };
-  await pipeline(
-    encodeArchive(configuration, join(home, 'snapshot'), findVolumes(describeCluster(options), { ...context, env })),
-    createWriteStream(file),
+  const controlPlane = describeCluster(options);
+  const volumes = packVolumes(
+    findVolumes(controlPlane),
+    { controlPlane, contents: { volumes: [] } },
+    { ...context, env },
   );
+  await pipeline(encodeArchive(configuration, join(home, 'snapshot'), volumes), createWriteStream(file));
   return file;
 }
 
@@ -90,7 +93,7 @@ await t.test('a restore brings back the missing volumes of both places, and keep
   t.equal(printed.filter((line) => line.startsWith('kept the volume')).length, 2);
 
   renameSync(source.disk, `${source.disk}.unmounted`);
-  t.throws(() => findVolumes(describeCluster(source), context), /does not exist; mount its disk/u);
+  t.throws(() => findVolumes(describeCluster(source)), /does not exist; mount its disk/u);
 });
 
 await t.test('status 1 of tar is a warning only if the archive is complete', async (t) => {
@@ -98,13 +101,13 @@ await t.test('status 1 of tar is a warning only if the archive is complete', asy
   put(join(source.disk, 'pvc-a'), 'data');
   const backUpWith = async (script: string): Promise<string> => {
     writeFileSync(join(home, 'tar'), `#!/bin/sh\nPATH='${process.env['PATH']}'\n${script}\n`, { mode: 0o755 });
-    return await backUp(source, { PATH: home });
+    return await backUp(source, { PATH: `${home}:${process.env['PATH']}` });
   };
   await t.rejects(backUpWith('echo unrecognized option >&2; exit 1'), /pvc-a with GNU tar: unrecognized option/u);
   await t.rejects(backUpWith('tar "$@" | head -c 1024; exit 1'), /failed to read the volume/u);
   await t.rejects(backUpWith('exit 0'), /its output is incomplete/u);
-  await backUpWith('tar "$@"; exit 1');
-  t.match(printed.at(-1), /pvc-a changed while it was read/u);
+  await backUpWith(`tar "$@"; echo more >> ${join(source.disk, 'pvc-a', 'file')}; exit 1`);
+  t.match(printed.at(-1), /pvc-a: not consistent: files changed during the copy/u);
 });
 
 await t.test('an archive that a restore would refuse fails its verification', async (t) => {

@@ -6,6 +6,7 @@ import {
   storageClassNameOf,
   storageOf,
   volumeAnnotations,
+  volumeOnNode,
   wellKnownLabels,
   type Node,
   type PersistentVolume,
@@ -71,13 +72,7 @@ export function newLocalVolume(
       claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid, resourceVersion },
       local: { path: at.path },
       ...(mountOptions.length === 0 ? {} : { mountOptions }),
-      nodeAffinity: {
-        required: {
-          nodeSelectorTerms: [
-            { matchExpressions: [{ key: wellKnownLabels.hostname, operator: 'In', values: [hostname] }] },
-          ],
-        },
-      },
+      nodeAffinity: volumeOnNode(hostname),
       persistentVolumeReclaimPolicy: reclaimPolicy,
       ...(storageClassName === undefined ? {} : { storageClassName }),
       volumeMode: 'Filesystem',

@@ -55,6 +55,8 @@ export interface SandboxSetup {
 }
 
 export interface ResourceLimits {
+  /** The pod's cgroup; '' if it has none. */
+  parentOf(pod: Stored<Pod>): string;
   /** Sets the limits of the pod's cgroup to the larger of `pod` and `before`. */
   limit(pod: Stored<Pod>, before?: Stored<Pod>): Promise<void>;
   resources(pod: Stored<Pod>, container: Container): LinuxContainerResources;

@@ -46,6 +46,8 @@ export interface Probes extends Disposable {
 export class ProbeManager implements Probes {
   readonly #options: ProbeManagerOptions;
   readonly #workers = new Map<string, Map<string, ProbeWorker>>();
+  /** The pods that are paused. */
+  readonly #suspended = new Set<string>();
 
   constructor(options: ProbeManagerOptions) {
     this.#options = options;
@@ -75,6 +77,7 @@ export class ProbeManager implements Probes {
             target,
             startedAt: status.startedAt,
             isStarted: () => this.#isStarted(uid, status.id),
+            isSuspended: () => this.#suspended.has(uid),
             onStarted: () => this.#workers.get(uid)?.get(`${status.id}/readiness`)?.start(),
           });
         wanted.set(key, worker);
@@ -90,6 +93,13 @@ export class ProbeManager implements Probes {
   stopLiveness(podUid: string): void {
     for (const worker of this.#workers.get(podUid)?.values() ?? [])
       if (worker.kind !== 'readiness') worker[Symbol.dispose]();
+  }
+
+  /** Runs none of a pod's probes until disposal, and discards the results of those in progress. */
+  suspend(podUid: string): Disposable {
+    this.#suspended.add(podUid);
+    for (const worker of this.#workers.get(podUid)?.values() ?? []) worker.discardResult();
+    return { [Symbol.dispose]: () => void this.#suspended.delete(podUid) };
   }
 
   remove(podUid: string): void {
@@ -134,6 +144,7 @@ interface ProbeWorkerOptions extends ProbeManagerOptions {
   readonly target: ProbeTarget;
   readonly startedAt: number;
   readonly isStarted: () => boolean;
+  readonly isSuspended: () => boolean;
   /** Called when the startup probe succeeds, so that the readiness probe runs immediately. */
   readonly onStarted: () => void;
 }
@@ -147,6 +158,7 @@ class ProbeWorker implements Disposable {
   #cancel: Cancel | undefined;
   #stopped = false;
   #isProbing = false;
+  #isDiscarded = false;
 
   constructor(options: ProbeWorkerOptions) {
     this.kind = options.kind;
@@ -165,6 +177,10 @@ class ProbeWorker implements Disposable {
     this.#cancel?.();
     const { clock, spec, startedAt } = this.#options;
     this.#schedule(Math.max(0, startedAt + probeParameters(spec).initialDelayMs - clock.now()));
+  }
+
+  discardResult(): void {
+    this.#isDiscarded = true;
   }
 
   [Symbol.dispose](): void {
@@ -190,6 +206,7 @@ class ProbeWorker implements Disposable {
   async #probe(): Promise<void> {
     const { kind, spec, target, isStarted, onStarted, onChange, onWarning, clock, metrics } = this.#options;
     if (
+      this.#options.isSuspended() ||
       !wantsProbe({
         kind,
         result: this.#state.result,
@@ -199,8 +216,9 @@ class ProbeWorker implements Disposable {
       return;
     const parameters = probeParameters(spec);
     const began = clock.monotonic();
+    this.#isDiscarded = false;
     const answer = await this.#options.probe(spec, target, parameters.timeoutMs);
-    if (this.#stopped) return;
+    if (this.#stopped || this.#isDiscarded) return;
     if (answer.result !== 'success') {
       const { reason, what } = warnings[answer.result];
       onWarning(target, { reason, message: `${kindNames[kind]} probe ${what}: ${answer.output}` });

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
 import { DiskReserve } from '@naru/node';
+import { BackupSessions } from '../backup/backup-sessions.ts';
 import { DeviceManager } from '../devices/device-manager.ts';
 import { DraDrivers } from '../dra/dra-drivers.ts';
 import { DraManager } from '../dra/dra-manager.ts';
@@ -55,6 +56,8 @@ interface HostRuntime {
 
 export interface HostPartsOptions extends LogLocation, SharedHostOptions, NodeIPs {
   readonly nodeName: string;
+  /** The value of PATH. */
+  readonly path: string;
   readonly logRotation?: LogRotationPolicy | undefined;
   readonly localVolumeDir?: string | undefined;
 }
@@ -159,10 +162,23 @@ export function createHostParts(
     podsDir,
     signal,
   });
+  const setup = createSetup({ inputs, objects });
+  const backups = new BackupSessions({
+    rootDir,
+    path: options.path,
+    runtime,
+    locate: async (name) => await localVolumes.reach(name),
+    pods: () => workers().active,
+    hasAllPods: () => workers().hasAllPods,
+    cgroupOf: (pod) => setup.limits?.parentOf(pod) ?? '',
+    suspendProbes: (uid) => probes.suspend(uid),
+    clock,
+    logger,
+  });
   return {
     machine: () => readMachine(rootDir),
     pods: {
-      setup: createSetup({ inputs, objects }),
+      setup,
       storage: new DiskPodStorage({
         volumes,
         objects,
@@ -188,6 +204,7 @@ export function createHostParts(
     },
     volumes,
     localVolumes,
+    backups,
     usage: measuredUsage(runtime),
     details: new DetailsReader({
       access,
@@ -226,7 +243,7 @@ export function createHostParts(
     async [Symbol.asyncDispose]() {
       probes[Symbol.dispose]();
       draDrivers[Symbol.dispose]();
-      for (const each of [objects, devices, prober, hooks]) await each[Symbol.asyncDispose]();
+      for (const each of [backups, objects, devices, prober, hooks]) await each[Symbol.asyncDispose]();
     },
   };
 }

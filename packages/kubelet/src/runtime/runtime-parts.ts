@@ -2,6 +2,7 @@ import type { Node, Service, Stored } from '@naru/api';
 import type { Client, Lister } from '@naru/client';
 import type { Environment } from '@naru/component';
 import type { Registry } from 'prom-client';
+import type { BackupSessions } from '../backup/backup-sessions.ts';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { KubeletMetrics } from '../kubelet-metrics.ts';
 import type { FindContainerLog } from '../log/container-log.ts';
@@ -34,6 +35,8 @@ export interface RuntimeParts extends AsyncDisposable {
   /** The series of /metrics/probes. Absent if no probes run. */
   readonly probeRegistry?: Registry;
   readonly streamTargets: StreamTargets;
+  /** Absent if volumes hold no data. */
+  readonly backups?: Pick<BackupSessions, 'handle' | 'recover'>;
   readonly findContainerLog: FindContainerLog;
   readonly devices?: Pick<DeviceManager, 'start' | 'counts'>;
   /** The measurements that eviction needs. Absent if pods use none of the machine's resources. */

@@ -19,6 +19,7 @@ import {
   type TlsPolicy,
   messageOf,
 } from '@naru/component';
+import type { SessionRequest } from '@naru/node/backups';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { ContainerLog } from '../log/container-log.ts';
 import { readLog } from '../log/log-reader.ts';
@@ -118,6 +119,11 @@ export class KubeletServer implements AsyncDisposable {
     this.#app.get<ContainerRoute>(
       '/containerLogs/:namespace/:pod/:container',
       async (request, reply) => await this.#containerLogs(request, reply),
+    );
+    // A naru extension. It is one of the debugging endpoints, because it runs hooks in containers.
+    this.#app.post<{ Body: SessionRequest }>(
+      '/backupSessions',
+      async ({ raw, body }, reply) => (await this.#nodeOf(raw).backups?.handle(body)) ?? reply.callNotFound(),
     );
     serveStreams(this.#app, {
       targets: (request) => this.#nodeOf(request).streamTargets,

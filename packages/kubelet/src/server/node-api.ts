@@ -1,5 +1,6 @@
 import type { Pod } from '@naru/api';
 import type { Registry } from 'prom-client';
+import type { BackupSessions } from '../backup/backup-sessions.ts';
 import type { FindContainerLog } from '../log/container-log.ts';
 import type { CadvisorSample } from '../plan/cadvisor-metrics.ts';
 import type { Machine } from '../plan/node-status.ts';
@@ -29,6 +30,7 @@ export interface NodeApi {
     target: { readonly namespace: string; readonly pod: string; readonly container: string },
     options: { readonly previous: boolean },
   ) => ReturnType<FindContainerLog>;
+  readonly backups?: Pick<BackupSessions, 'handle'> | undefined;
   readonly streamTargets: StreamTargets;
 }
 

@@ -27,7 +27,7 @@ export class LocalVolumes {
 
   /** Creates an empty volume, unless it exists. Returns its path. */
   async create(name: string): Promise<string> {
-    const path = await this.#reach(name);
+    const path = await this.reach(name);
     await this.#access.call({ volume: path }, 'createVolume', path);
     return path;
   }
@@ -47,7 +47,7 @@ export class LocalVolumes {
 
   /** Deletes a volume with all its data. Idempotent. @throws Error, deleting nothing, if something is mounted in it */
   async delete(name: string): Promise<void> {
-    const path = await this.#reach(name);
+    const path = await this.reach(name);
     await this.#access.call({ volume: path }, 'removeTree', path);
   }
 
@@ -60,7 +60,7 @@ export class LocalVolumes {
    * Locates a volume, and ensures that its parent exists. The parent on a second disk is never created here: while that disk is not
    * mounted, new volumes would land under its mount point, and deleted ones would keep their data.
    */
-  async #reach(name: string): Promise<string> {
+  async reach(name: string): Promise<string> {
     const path = this.#locate(name);
     const parent = dirname(path);
     if (parent === this.#own) mkdirSync(parent, { recursive: true });

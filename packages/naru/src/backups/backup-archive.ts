@@ -101,7 +101,7 @@ async function* inPieces(data: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
 export async function* encodeArchive(
   { options, keys, files, machines }: Configuration,
   snapshot: string,
-  volumes: readonly ArchivedVolume[] = [],
+  volumes: AsyncIterable<ArchivedVolume> | Iterable<ArchivedVolume> = [],
 ): AsyncGenerator<Buffer> {
   const manifest: Manifest = {
     version: VERSION,
@@ -120,7 +120,7 @@ export async function* encodeArchive(
   const fill = async (): Promise<void> => {
     for (const [name, data] of small) await add(name, data.length, [data]);
     await add(SNAPSHOT, (await stat(snapshot)).size, createReadStream(snapshot));
-    for (const { name, data } of volumes) {
+    for await (const { name, data } of volumes) {
       let count = 0;
       for await (const piece of inPieces(data))
         await add(`volumes/${name}/${String(++count).padStart(6, '0')}`, piece.length, [piece]);

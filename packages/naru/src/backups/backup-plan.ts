@@ -7,14 +7,25 @@ import type { BackupRecord } from './backup-record.ts';
 /** The time until a new cluster's first backup, and until the retry of a failed one. Most test clusters are gone by then. */
 export const FIRST_BACKUP_MS = 600_000;
 
+/** A retry with a repository may pause pods again. */
+const UPLOAD_RETRY_MS = 3_600_000;
+
+/** The last backup that went where the settings now send them. */
+export function lastBackupOf({ lastSuccess, lastUpload }: BackupRecord, { dir, target }: BackupSettings) {
+  if (target !== undefined) return lastUpload?.repository === target.repository ? lastUpload : undefined;
+  return lastSuccess !== undefined && dirname(lastSuccess.file) === dir ? lastSuccess : undefined;
+}
+
 /** The schedule derives from the record alone, so restarts do not postpone it. The result may be in the past. */
-export function dueAtMs(record: BackupRecord, { intervalMs, dir }: BackupSettings, nowMs: number): number {
+export function dueAtMs(record: BackupRecord, settings: BackupSettings, nowMs: number): number {
   const { sinceMs, lastSuccess, lastFailure } = record;
-  const isRegular = lastFailure === undefined && lastSuccess !== undefined && dirname(lastSuccess.file) === dir;
-  const fromMs = (lastFailure ?? lastSuccess)?.timeMs ?? sinceMs;
+  const { intervalMs, target } = settings;
+  const last = lastBackupOf(record, settings);
+  const fromMs = (lastFailure ?? last ?? lastSuccess)?.timeMs ?? sinceMs;
+  const soonMs = target !== undefined && lastFailure !== undefined ? UPLOAD_RETRY_MS : FIRST_BACKUP_MS;
   // After the clock was set back, waiting for the recorded time could take arbitrarily long.
   if (fromMs > nowMs) return nowMs;
-  return fromMs + (isRegular ? intervalMs : Math.min(intervalMs, FIRST_BACKUP_MS));
+  return fromMs + (lastFailure === undefined && last !== undefined ? intervalMs : Math.min(intervalMs, soonMs));
 }
 
 /** Names sort by time. */
@@ -56,8 +67,22 @@ export function describeBackups(
   const ago = ({ timeMs }: { readonly timeMs: number }): string => `${formatSpan(nowMs - timeMs)} ago`;
   const waitMs = record === undefined || lastFailure !== undefined ? 0 : dueAtMs(record, settings, nowMs) - nowMs;
   const none = waitMs > 0 ? `none yet; the first is due in ${formatSpan(waitMs)}` : 'none yet';
+  const failed = lastFailure === undefined ? [] : faults(`a backup failed ${ago(lastFailure)}: ${lastFailure.message}`);
+  const { target, intervalMs } = settings;
+  if (target === undefined)
+    return [
+      ...failed,
+      ...notes(`last backup: ${lastSuccess === undefined ? none : `${ago(lastSuccess)} (${lastSuccess.file})`}`),
+    ];
+  const [upload, check] = [record?.lastUpload, record?.lastCheck].map((each) =>
+    each?.repository === target.repository ? each : undefined,
+  );
+  // A backup that hangs records no failure.
+  const isOverdue = upload !== undefined && -waitMs > Math.max(intervalMs, UPLOAD_RETRY_MS);
+  const state = [upload === undefined ? none : ago(upload), ...(check === undefined ? [] : [`checked ${ago(check)}`])];
   return [
-    ...(lastFailure === undefined ? [] : faults(`a backup failed ${ago(lastFailure)}: ${lastFailure.message}`)),
-    ...notes(`last backup: ${lastSuccess === undefined ? none : `${ago(lastSuccess)} (${lastSuccess.file})`}`),
+    ...failed,
+    ...(isOverdue ? faults('a backup is overdue: one is still in progress, or the cluster was stopped') : []),
+    ...notes(`last complete backup in ${target.repository}: ${state.join(', ')}`),
   ];
 }

@@ -12,14 +12,17 @@ export interface BackupRecord {
   /** When the schedule began. */
   readonly sinceMs: number;
   readonly lastSuccess?: { readonly timeMs: number; readonly file: string; readonly bytes: number } | undefined;
+  /** The last complete backup in a repository. */
+  readonly lastUpload?: { readonly timeMs: number; readonly repository: string; readonly id: string } | undefined;
+  readonly lastCheck?: { readonly timeMs: number; readonly repository: string } | undefined;
   /** Cleared by a success. */
   readonly lastFailure?: { readonly timeMs: number; readonly message: string } | undefined;
 }
 
 const fileIn = (dataDir: string): string => join(dataDir, 'backups.json');
 
-function isValid({ id, sinceMs, lastSuccess, lastFailure }: BackupRecord): boolean {
-  const events = [lastSuccess, lastFailure].filter((each) => each !== undefined);
+function isValid({ id, sinceMs, lastSuccess, lastUpload, lastCheck, lastFailure }: BackupRecord): boolean {
+  const events = [lastSuccess, lastUpload, lastCheck, lastFailure].filter((each) => each !== undefined);
   return (
     /^[\da-f]{8}$/u.test(id) &&
     [sinceMs, ...events.map(({ timeMs }) => timeMs)].every((each) => Number.isFinite(each)) &&
@@ -44,6 +47,14 @@ export async function openBackupRecord(dataDir: string, nowMs: number): Promise<
   const record = { id: randomBytes(4).toString('hex'), sinceMs: nowMs };
   await saveBackupRecord(dataDir, record);
   return record;
+}
+
+export async function changeBackupRecord(
+  dataDir: string,
+  changes: Partial<BackupRecord>,
+  nowMs = Date.now(),
+): Promise<void> {
+  await saveBackupRecord(dataDir, { ...(await openBackupRecord(dataDir, nowMs)), ...changes });
 }
 
 export async function saveBackupRecord(dataDir: string, record: BackupRecord): Promise<void> {

@@ -7,11 +7,13 @@ import { commandFile } from '../base/installation.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { backupSettings, type ClusterOptions } from '../spec/options.ts';
 import { dueAtMs, FIRST_BACKUP_MS } from './backup-plan.ts';
-import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
+import { changeBackupRecord, openBackupRecord } from './backup-record.ts';
 
 /** The minimum time between the cluster's start, or one attempt, and the next attempt. */
 const PAUSE_MS = 60_000;
 const BACKUP_TIMEOUT_MS = 3_600_000;
+/** Each run of restic has a shorter deadline. */
+const UPLOAD_TIMEOUT_MS = 7 * 24 * 3_600_000;
 /** Keeps the record within one disk block. */
 const MESSAGE_LENGTH_MAX = 800;
 const NICENESS = 10;
@@ -37,7 +39,7 @@ export async function followSchedule(
     dueAtMs(await openBackupRecord(dataDir, clock.now()), settings, clock.now()) - clock.now();
   const recordFailure = async (message: string): Promise<void> => {
     const lastFailure = { timeMs: clock.now(), message: message.slice(0, MESSAGE_LENGTH_MAX) };
-    await saveBackupRecord(dataDir, { ...(await openBackupRecord(dataDir, clock.now())), lastFailure });
+    await changeBackupRecord(dataDir, { lastFailure }, clock.now());
   };
   while (!signal.aborted)
     try {
@@ -58,7 +60,7 @@ export async function followSchedule(
  * cluster, and the kernel kills it first when memory runs out.
  */
 async function backUpInChild(
-  dataDir: string,
+  { dataDir, backups }: ClusterOptions,
   { env, print }: Pick<CommandContext, 'env' | 'print'>,
   stop: AbortSignal,
 ): Promise<void> {
@@ -72,7 +74,9 @@ async function backUpInChild(
     env,
     cwd: dataDir,
     signal: stop,
-    timeoutMs: BACKUP_TIMEOUT_MS,
+    timeoutMs: backups?.repository === undefined ? BACKUP_TIMEOUT_MS : UPLOAD_TIMEOUT_MS,
+    // The log then has each volume's pause.
+    onLine: (line) => backups?.repository !== undefined && print(`scheduled backup: ${line}`),
     onSpawn: (pid) => void lowerPriority(pid).catch(() => undefined),
   }).catch((cause: ProgramError) => {
     throw new Error(cause.reason.replace(/^naru: /mu, ''), { cause });
@@ -83,7 +87,7 @@ async function backUpInChild(
 /** Starts the schedule of a cluster that is ready. Disposing it cancels a backup in progress. */
 export function scheduleBackups(options: ClusterOptions, context: CommandContext): AsyncDisposable {
   const stop = new AbortController();
-  const backUp = async (signal: AbortSignal): Promise<void> => await backUpInChild(options.dataDir, context, signal);
+  const backUp = async (signal: AbortSignal): Promise<void> => await backUpInChild(options, context, signal);
   const ports = { clock: systemClock, backUp, print: context.print };
   const running = followSchedule(options, ports, AbortSignal.any([stop.signal, context.signal]));
   return {

@@ -1,5 +1,5 @@
 /** The keys that identify a cluster. naru reissues all other certificates and kubeconfigs from them. */
-import { createPrivateKey, createPublicKey } from 'node:crypto';
+import { createHash, createPrivateKey, createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { succeeds } from '@naru/api';
@@ -38,6 +38,13 @@ function identityOf(pem = ''): string | undefined {
     ? createPublicKey(pem).export({ type: 'spki', format: 'pem' }).toString()
     : undefined;
 }
+
+/** Tells the backups of clusters that share a repository apart. */
+export const clusterIdOf = (keys: ClusterKeys): string =>
+  createHash('sha256')
+    .update(identityOf(keys.get('ca.crt')) ?? '')
+    .digest('hex')
+    .slice(0, 8);
 
 /** The names of the intact files in `present` that hold another key than in `saved`. */
 export function differingKeys(present: ClusterKeys, saved: ClusterKeys): readonly string[] {

@@ -3,6 +3,8 @@ import { existsSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
+import { isLocalVolume } from '@naru/api';
+import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import type { ControlPlane } from '../machine/machine.ts';
@@ -13,7 +15,7 @@ import { encodeArchive, writeVerified, type Configuration } from './backup-archi
 import { readKeys, unusableKey } from './cluster-keys.ts';
 import { readOptionFiles } from './option-files.ts';
 import { describeLackingClaims, describeMissingKeys, inspectSnapshot } from './snapshot-contents.ts';
-import { findVolumes } from './volume-backup.ts';
+import { findVolumes, packVolumes } from './volume-backup.ts';
 
 async function readConfiguration(controlPlane: ControlPlane, { remark }: CommandContext): Promise<Configuration> {
   const { options, pki } = controlPlane;
@@ -51,26 +53,34 @@ async function writeArchive(
  * @throws RefusedError, also after it has written such a backup
  */
 export async function takeFullBackup(
-  options: BackupTarget & { readonly incompleteFile?: string; readonly hasVolumes?: boolean | undefined },
+  options: BackupTarget & {
+    readonly incompleteFile?: string;
+    /** Whether the archive gets this machine's volumes, or a repository those of all machines. */
+    readonly volumes?: 'archived' | 'uploaded' | undefined;
+  },
   context: CommandContext,
-): Promise<void> {
+): Promise<SnapshotContents> {
   const { controlPlane, file, incompleteFile = `${file}.incomplete` } = options;
-  const volumes = options.hasVolumes === true ? findVolumes(controlPlane, context) : [];
-  await withTemporaryFile(context, async (snapshot) => {
+  const volumes = options.volumes === 'archived' ? findVolumes(controlPlane) : [];
+  return await withTemporaryFile(context, async (snapshot) => {
     await takeSnapshot({ ...options, file: snapshot }, context);
     // After the snapshot, so that the encryption keys include those of all its objects.
     const configuration = await readConfiguration(controlPlane, context);
     const contents = await inspectSnapshot(snapshot, controlPlane, configuration.files);
     const missing = describeMissingKeys(contents);
-    const archive = encodeArchive(configuration, snapshot, volumes);
+    const archive = encodeArchive(configuration, snapshot, packVolumes(volumes, { controlPlane, contents }, context));
     // A backup of a Compose cluster never has the files that FLAGS names.
     const isIncomplete = missing !== undefined && configuration.options !== undefined;
     await writeArchive(archive, file && (isIncomplete ? incompleteFile : file), context);
-    const archived = volumes.map(({ name }) => basename(name));
-    for (const line of describeLackingClaims(contents, archived)) context.remark(line);
-    if (missing === undefined) return;
-    if (!isIncomplete)
-      return context.remark(`warning: ${missing}; keep a copy of the encryption configuration with it`);
+    const uploaded = options.volumes === 'uploaded' ? contents.volumes.filter(isLocalVolume) : [];
+    const saved = [
+      ...volumes.map(({ name }) => basename(name)),
+      ...uploaded.map(({ metadata }) => metadata.name ?? ''),
+    ];
+    for (const line of describeLackingClaims(contents, saved)) context.remark(line);
+    if (missing !== undefined && !isIncomplete)
+      context.remark(`warning: ${missing}; keep a copy of the encryption configuration with it`);
+    if (!isIncomplete) return contents;
     throw new RefusedError(
       `${missing}${file === undefined ? '' : `, so it was written to ${incompleteFile}`}. ` +
         "Add the key to this machine's encryption configuration, or delete those objects",

@@ -9,7 +9,7 @@ import { ANY_ADDRESS } from '../spec/ports.ts';
 const CONNECT_TIMEOUT_MS = 2000;
 
 /** A refusal is an answer too. */
-async function answers(host: string, port: number): Promise<boolean> {
+export async function answers(host: string, port: number): Promise<boolean> {
   const socket = connect({ host, port }).on('error', () => undefined);
   return await once(socket, 'connect', { signal: timeoutSignal(CONNECT_TIMEOUT_MS) })
     .then(

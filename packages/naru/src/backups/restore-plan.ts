@@ -31,7 +31,8 @@ export interface RestorePlan {
   readonly install: () => Promise<void>;
 }
 
-function parseCluster(text: string | undefined, dataDir: string): ControlPlane {
+/** The cluster that took a backup. */
+export function parseCluster(text: string | undefined, dataDir: string): ControlPlane {
   if (text === undefined)
     throw new RefusedError(
       'the backup is from a Compose cluster; restore it with `docker compose run --rm -T restore < FILE`',

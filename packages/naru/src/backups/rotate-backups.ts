@@ -1,6 +1,6 @@
-/** One round of the backup schedule: take a full backup, which verifies it, and only then prune older ones. */
+/** One round of the backup schedule: take a full backup, which verifies it, and only then prune older ones. With a repository, it is also uploaded. */
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { invalidArgument, messageOf, syncDirectory } from '@naru/component';
@@ -9,10 +9,15 @@ import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { processStartTime } from '../host/processes/process-table.ts';
 import type { ControlPlane } from '../machine/machine.ts';
-import { backupSettings } from '../spec/options.ts';
+import { backupSettings, type BackupSettings } from '../spec/options.ts';
+import { printSize } from '../store/take-backup.ts';
 import { backupIdOf, backupName, expiredBackups } from './backup-plan.ts';
-import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
+import { changeBackupRecord, openBackupRecord, type BackupRecord } from './backup-record.ts';
 import { takeFullBackup } from './full-backup.ts';
+import { toolsOf } from './local-tools.ts';
+import { ARCHIVE_NAME } from './repository/catalog.ts';
+import { lockRepositories } from './repository/repositories.ts';
+import { uploadAndMaintain } from './repository/scheduled-upload.ts';
 
 /** While the archive is written, its snapshot exists too. The store needs room for one more. */
 const COPIES = 3;
@@ -64,18 +69,18 @@ async function createWorkDir(dir: string, id: string): Promise<string> {
 
 async function writeBackup(
   controlPlane: ControlPlane,
-  { file, incompleteFile, workDir }: Readonly<Record<'file' | 'incompleteFile' | 'workDir', string>>,
+  { incompleteFile, workDir }: Readonly<Record<'incompleteFile' | 'workDir', string>>,
   outer: CommandContext,
-): Promise<void> {
+): ReturnType<typeof takeFullBackup> {
   // The default temporary directory is often in memory, and `requireSpace` has not checked it.
   const context = { ...outer, env: { ...outer.env, TMPDIR: workDir } };
-  const archive = join(workDir, 'backup.tar');
-  const { dir } = backupSettings(controlPlane.options);
-  await takeFullBackup(
+  const { dir, target } = backupSettings(controlPlane.options);
+  return await takeFullBackup(
     {
       controlPlane,
-      file: archive,
+      file: join(workDir, ARCHIVE_NAME),
       incompleteFile,
+      volumes: target && 'uploaded',
       stopped: { advice: 'a scheduled backup needs a running store' },
       forEtcd: undefined,
       // Stale or corrupt backups would replace the good ones, one by one.
@@ -84,34 +89,58 @@ async function writeBackup(
     },
     context,
   );
-  await rename(archive, file);
-  await syncDirectory(dir);
 }
 
-/** @returns the new backup's path. @throws RefusedError */
-export async function rotateBackups(controlPlane: ControlPlane, context: CommandContext): Promise<string> {
-  const { dataDir } = controlPlane.options;
-  const { dir, retention } = backupSettings(controlPlane.options);
+/** The retries of an upload must not displace the older backups in the directory. */
+function isRetry(
+  { lastSuccess, lastUpload }: BackupRecord,
+  { intervalMs, target }: BackupSettings,
+  timeMs: number,
+): boolean {
+  const keptMs = lastSuccess?.timeMs ?? 0;
+  const isUploaded = lastUpload !== undefined && lastUpload.timeMs >= keptMs;
+  return target !== undefined && !isUploaded && timeMs >= keptMs && timeMs < keptMs + intervalMs;
+}
+
+async function rotate(controlPlane: ControlPlane, context: CommandContext): Promise<void> {
+  const { dataDir, backups } = controlPlane.options;
+  const settings = backupSettings(controlPlane.options);
+  const { dir, retention, target } = settings;
   const timeMs = Date.now();
+  const record = await openBackupRecord(dataDir, timeMs);
+  const incompleteFile = join(dir, `naru-${record.id}.tar.incomplete`);
+  await (backups?.dir === undefined ? mkdir(dir, { recursive: true, mode: 0o700 }) : requireMarked(dir));
+  const workDir = await createWorkDir(dir, record.id);
   try {
-    const { id, sinceMs } = await openBackupRecord(dataDir, timeMs);
-    const name = backupName({ timeMs, host: hostname(), id });
-    const file = join(dir, name);
-    const incompleteFile = join(dir, `naru-${id}.tar.incomplete`);
-    await (controlPlane.options.backups?.dir === undefined
-      ? mkdir(dir, { recursive: true, mode: 0o700 })
-      : requireMarked(dir));
-    const workDir = await createWorkDir(dir, id);
-    try {
-      await writeBackup(controlPlane, { file, incompleteFile, workDir }, context);
-    } finally {
-      await removeTree(workDir);
+    const { volumes } = await writeBackup(controlPlane, { incompleteFile, workDir }, context);
+    if (!isRetry(record, settings, timeMs)) {
+      const name = backupName({ timeMs, host: hostname(), id: record.id });
+      const [archive, file] = [join(workDir, ARCHIVE_NAME), join(dir, name)];
+      await rename(archive, file);
+      await syncDirectory(dir);
+      await changeBackupRecord(dataDir, { lastSuccess: { timeMs, file, bytes: (await stat(file)).size } });
+      for (const each of expiredBackups(await readdir(dir), name, retention))
+        await rm(join(dir, each), { force: true });
+      await rm(incompleteFile, { force: true });
+      await printSize(file, context);
+      if (target !== undefined) await copyFile(file, archive);
     }
-    await saveBackupRecord(dataDir, { id, sinceMs, lastSuccess: { timeMs, file, bytes: (await stat(file)).size } });
-    for (const each of expiredBackups(await readdir(dir), name, retention)) await rm(join(dir, each), { force: true });
-    await rm(incompleteFile, { force: true });
-    return file;
+    if (target !== undefined)
+      await uploadAndMaintain({ dir: workDir, volumes }, { controlPlane, target, record, timeMs }, context);
+    await changeBackupRecord(dataDir, { lastFailure: undefined });
+  } finally {
+    await removeTree(workDir);
+  }
+}
+
+/** @throws RefusedError */
+export async function rotateBackups(controlPlane: ControlPlane, context: CommandContext): Promise<void> {
+  const { dir, target } = backupSettings(controlPlane.options);
+  try {
+    await using _lock = target && (await lockRepositories(toolsOf(controlPlane, context), context));
+    await rotate(controlPlane, context);
   } catch (cause) {
+    if (context.signal.aborted) throw new RefusedError('the backup was canceled', { cause });
     if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;
     throw new RefusedError(`failed to keep a backup in ${dir}: ${(cause as Error).message}`, { cause });
   }

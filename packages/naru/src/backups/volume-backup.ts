@@ -3,23 +3,32 @@
  * and extended attributes. A volume is named `node-N/NAME`, or `disk/NAME` if it is in --local-volume-dir.
  */
 import { existsSync, globSync } from 'node:fs';
-import { mkdir, rename } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { localVolumeDirectories } from '@naru/api';
-import { syncDirectory, UsageError } from '@naru/component';
-import { BULK_TIMEOUT_MS, ProgramError, removeTree, runProgram, streamProgram } from '@naru/node';
+import { UsageError } from '@naru/component';
+import type { SnapshotContents } from '@naru/embedded/stored-data';
+import { BULK_TIMEOUT_MS, ProgramError, runProgram, streamProgram } from '@naru/node';
+import { emptyStaging, installVolume, watchChanges, type Tools } from '@naru/node/backups';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
+import { boundClaims } from '../health/claims.ts';
 import type { ControlPlane } from '../machine/machine.ts';
 import type { ClusterOptions } from '../spec/options.ts';
+import { adminClient } from '../state/admin-client.ts';
 import { createDiskVolumes, diskVolumesOf, volumesIn } from '../state/volume-directories.ts';
 import { readVolumes, type ArchivedVolume } from './backup-archive.ts';
+import { localNodesOf, toolsOf } from './local-tools.ts';
+import { NodeSession } from './node-session.ts';
+import { CHANGED, describeConsistency, groupByPods, VolumeHold, volumeNameOf, withAnnotations } from './volume-hold.ts';
 
 const DISK = 'disk';
 /** ACLs travel as extended attributes, which have numeric IDs. `--acls` would store user names, even with `--numeric-owner`. */
 const TAR_FLAGS = ['--file=-', '--numeric-owner', '--xattrs', '--xattrs-include=*'];
 const END_OF_ARCHIVE = Buffer.alloc(1024);
+/** How much longer it takes to checksum, verify and write a volume than to read it. */
+const ARCHIVE_SLOWDOWN = 3;
 
 /** @param holder `node-N` or `disk` */
 const directoryOf = (holder: string, options: ClusterOptions): string =>
@@ -27,13 +36,12 @@ const directoryOf = (holder: string, options: ClusterOptions): string =>
   join(options.dataDir, holder, localVolumeDirectories.inRootDir);
 
 /** GNU tar exits with 1 if a file has changed, but other programs do so when they fail. Only a complete archive counts. */
-async function* pack(path: string, { env, remark }: CommandContext): AsyncGenerator<Buffer> {
+async function* pack(path: string, { launcher = [] }: Tools, { env }: CommandContext): AsyncGenerator<Buffer> {
+  const [program, ...args] = [...launcher, 'tar', '--create', '--sparse', ...TAR_FLAGS, `--directory=${path}`, '.'];
   let tail: Buffer = Buffer.alloc(0);
   let failure: ProgramError | undefined;
   try {
-    for await (const chunk of streamProgram('tar', ['--create', '--sparse', ...TAR_FLAGS, `--directory=${path}`, '.'], {
-      env,
-    })) {
+    for await (const chunk of streamProgram(program, args, { env })) {
       tail = Buffer.concat([tail, chunk.subarray(-END_OF_ARCHIVE.length)]).subarray(-END_OF_ARCHIVE.length);
       yield chunk;
     }
@@ -46,20 +54,94 @@ async function* pack(path: string, { env, remark }: CommandContext): AsyncGenera
       `failed to read the volume ${path} with GNU tar: ${failure?.reason ?? 'its output is incomplete'}`,
       { cause: failure },
     );
-  if (failure !== undefined)
-    remark(`warning: ${path} changed while it was read; for a consistent copy, stop its pods first`);
 }
 
-/** This machine's volumes. Each is read only when its data is iterated. @throws UsageError or RefusedError */
-export function findVolumes({ options, place }: ControlPlane, context: CommandContext): readonly ArchivedVolume[] {
+interface FoundVolume {
+  readonly name: string;
+  readonly path: string;
+}
+
+/** This machine's volumes. @throws UsageError or RefusedError */
+export function findVolumes({ options, place }: ControlPlane): readonly FoundVolume[] {
   if (place.whyNoVolumeBackup !== undefined) throw new UsageError(`--volumes: ${place.whyNoVolumeBackup}`);
   const disk = diskVolumesOf(options);
   if (disk !== undefined && !existsSync(disk)) throw new RefusedError(`${disk} does not exist; mount its disk`);
   const holders = [...globSync('node-+([0-9])', { cwd: options.dataDir }), ...(disk === undefined ? [] : [DISK])];
   return holders.flatMap((holder) => {
     const dir = directoryOf(holder, options);
-    return volumesIn(dir).map((name) => ({ name: `${holder}/${name}`, data: pack(join(dir, name), context) }));
+    return volumesIn(dir).map((name) => ({ name: `${holder}/${name}`, path: join(dir, name) }));
   });
+}
+
+/** tar has no short last pass, so pods are paused only if a trial shows that the whole copy is short. The trial also fills the cache. */
+async function expectedMs(
+  paths: readonly string[],
+  limitMs: number,
+  tools: Tools,
+  context: CommandContext,
+): Promise<number> {
+  const startMs = performance.now();
+  const estimate = (): number => (performance.now() - startMs) * ARCHIVE_SLOWDOWN;
+  for (const path of paths) for await (const _ of pack(path, tools, context)) if (estimate() > limitMs) return Infinity;
+  return estimate();
+}
+
+async function* packGroup(
+  volumes: readonly FoundVolume[],
+  hold: VolumeHold | undefined,
+  tools: Tools,
+  context: CommandContext,
+): AsyncGenerator<ArchivedVolume> {
+  const paths = volumes.map(({ path }) => path);
+  const isPaused =
+    hold?.needsPause === true && (await hold.pause(await expectedMs(paths, hold.limitMs, tools, context)));
+  const watched = await watchChanges(paths, { isPaused }, tools);
+  for (const { name, path } of volumes) yield { name, data: pack(path, tools, context) };
+  const hasChanged = await watched();
+  const consistency = (await hold?.end(hasChanged)) ?? (hasChanged ? { problem: CHANGED } : {});
+  const facts = describeConsistency(consistency).join(', ');
+  if (facts !== '')
+    context.remark(`${consistency.problem === undefined ? '' : 'warning: '}${paths.join(', ')}: ${facts}`);
+}
+
+/** Reads the volumes, and holds their pods meanwhile. The data of each can be read only until the next is requested. */
+export async function* packVolumes(
+  found: readonly FoundVolume[],
+  {
+    controlPlane,
+    contents,
+  }: { readonly controlPlane: ControlPlane; readonly contents: Pick<SnapshotContents, 'volumes'> },
+  context: CommandContext,
+): AsyncGenerator<ArchivedVolume> {
+  const tools = toolsOf(controlPlane, context);
+  const left = Map.groupBy(found, ({ name }) => basename(name));
+  const local = localNodesOf(controlPlane);
+  const claims = boundClaims(contents.volumes).filter(
+    (each) => left.has(volumeNameOf(each)) && local.has(each.node ?? ''),
+  );
+  if (claims.length > 0) {
+    await using client = await adminClient(controlPlane.options.dataDir, controlPlane.server).catch(() => undefined);
+    // A stopped cluster has no API, and no pods to hold. In any other case, changes to the files are still noticed.
+    const groups = await Promise.try(
+      async () => client && (await groupByPods(client, await withAnnotations(client, claims))),
+    ).catch(() => undefined);
+    for (const group of groups ?? []) {
+      await using session =
+        client && (await NodeSession.open(client, group[0]?.node ?? '', tools).catch(() => undefined));
+      const hold = await (session &&
+        VolumeHold.begin(session, group).catch((cause: Error) => {
+          throw new RefusedError(`${group.map(({ name }) => name).join(', ')}: ${cause.message}`, { cause });
+        }));
+      yield* packGroup(
+        group.flatMap((each) => left.get(volumeNameOf(each)) ?? []),
+        hold,
+        tools,
+        context,
+      );
+      for (const each of group) left.delete(volumeNameOf(each));
+    }
+  }
+  for (const volumes of left.values()) yield* packGroup(volumes, undefined, tools, context);
 }
 
 /**
@@ -82,23 +164,19 @@ export function checkVolumeTargets(
 }
 
 /** A volume gets its name only once it is complete. */
-async function unpack(data: AsyncIterable<Buffer>, path: string): Promise<void> {
-  const staging = join(dirname(path), `.restoring-${basename(path)}`);
-  await removeTree(staging);
-  await mkdir(staging, { recursive: true, mode: 0o700 });
-  const args = ['--extract', '--preserve-permissions', ...TAR_FLAGS, `--directory=${staging}`];
-  await runProgram('tar', args, { input: Readable.from(data), timeoutMs: BULK_TIMEOUT_MS });
-  await runProgram('sync', ['--file-system', staging], { timeoutMs: BULK_TIMEOUT_MS });
-  await rename(staging, path);
-  await syncDirectory(dirname(path));
+async function unpack(data: AsyncIterable<Buffer>, path: string, tools: Tools): Promise<void> {
+  const target = join(await emptyStaging(path, tools), basename(path));
+  await mkdir(target, { mode: 0o700 });
+  const words = ['tar', '--extract', '--preserve-permissions', ...TAR_FLAGS, `--directory=${target}`];
+  const [program = '', ...args] = [...(tools.launcher ?? []), ...words];
+  await runProgram(program, args, { input: Readable.from(data), timeoutMs: BULK_TIMEOUT_MS });
+  await runProgram('sync', ['--file-system', dirname(target)], { timeoutMs: BULK_TIMEOUT_MS });
+  await installVolume(path, tools);
 }
 
 /** Restores the volumes that this machine lacks. One that exists is newer than the backup, and is never overwritten. */
-export async function restoreVolumes(
-  file: string,
-  { options, place }: ControlPlane,
-  context: CommandContext,
-): Promise<void> {
+export async function restoreVolumes(file: string, controlPlane: ControlPlane, context: CommandContext): Promise<void> {
+  const { options, place } = controlPlane;
   if (place.whyNoVolumeBackup !== undefined)
     return context.remark(`warning: the volumes were not restored: ${place.whyNoVolumeBackup}`);
   for await (const { name, data } of readVolumes(file)) {
@@ -110,7 +188,7 @@ export async function restoreVolumes(
       continue;
     }
     if (holder === DISK) await createDiskVolumes(options);
-    await unpack(data, path);
+    await unpack(data, path, toolsOf(controlPlane, context));
     context.print(`restored the volume ${path}`);
   }
 }

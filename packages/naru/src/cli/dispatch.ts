@@ -29,6 +29,7 @@ import { kubeconfigCommand } from './kubeconfig-command.ts';
 import { imageCommand, joinCommand, loadCommand, tokenCommand } from './node-commands.ts';
 import { pkiCommand } from './pki-command.ts';
 import { backupCommand, leaderCommand, memberCommand, restoreCommand, watchCommand } from './store-commands.ts';
+import { volumeCommand } from './volume-command.ts';
 
 /** The commands, under the headings of `naru --help`. */
 const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
@@ -51,6 +52,7 @@ const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
     member: memberCommand,
     backup: backupCommand,
     restore: restoreCommand,
+    volume: volumeCommand,
   },
   Node: { load: loadCommand, image: imageCommand, token: tokenCommand, join: joinCommand },
   'Fault injection': { kill: killCommand, pause: pauseCommand, resume: resumeCommand, restart: restartCommand },

@@ -5,6 +5,7 @@ import { DEFAULT_CNI_CONF_DIR, type HostRuntimeRequest } from '../nodes/host/run
 import type { StartRequest } from '../places/backend.ts';
 import type { BackupOptions, EtcdOptions } from '../spec/options.ts';
 import { givenRegistryFlag, type registryFlags } from './registry-flags.ts';
+import { credentialsFlag, parseRepositoryFlags } from './repository-flags.ts';
 
 export const etcdFlags = {
   'etcd-servers': {
@@ -53,6 +54,12 @@ export const scheduleFlags = {
     type: 'string',
     description: 'Existing directory for the scheduled backups. (default DATA-DIR/backups)',
   },
+  'backup-to': {
+    type: 'string',
+    description:
+      'restic repository that also gets the scheduled backups, with the volumes of all machines: s3:HOST/BUCKET, sftp:USER@HOST:PATH, a directory, and others. It is created if necessary.',
+  },
+  ...credentialsFlag,
 } as const satisfies FlagTable;
 
 /** @returns only the options that were given. @throws UsageError */
@@ -64,6 +71,7 @@ export function parseScheduleFlags(values: FlagValues<typeof scheduleFlags>, cwd
     ...(intervalMs === undefined ? {} : { intervalMs: Math.round(intervalMs) }),
     ...(retention === undefined ? {} : { retention }),
     ...(dir === undefined ? {} : { dir: dir === '' ? undefined : resolve(cwd, dir) }),
+    ...parseRepositoryFlags('backup-to', values, cwd),
   };
 }
 

@@ -5,6 +5,7 @@ import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import type { CommandContext } from '../base/terminal.ts';
 import type { BackupRequest } from '../places/backend.ts';
 import { command, dataDirFlag, serviceFlag } from './command.ts';
+import { atFlag, parseAt, parseRepositoryFlags, sourceFlags } from './repository-flags.ts';
 
 export const leaderCommand = command({
   summary: "Print the name of the store's leader",
@@ -98,10 +99,19 @@ const backupFlags = {
     default: false,
     description: 'Instead of FILE, take the next scheduled backup now: write it, verify it, and prune older ones.',
   },
+  list: { type: 'boolean', default: false, description: 'Instead of FILE, list the backups in the repository.' },
+  ...sourceFlags,
   ...dataDirFlag,
 } as const satisfies FlagTable;
 
 const restoreFlags = {
+  ...sourceFlags,
+  ...atFlag,
+  'lost-nodes': {
+    type: 'list',
+    description:
+      "With --from, the nodes whose volumes come back on this machine; '' for none. (default those whose machines do not answer)",
+  },
   'to-kv-raft': {
     type: 'boolean',
     default: false,
@@ -158,11 +168,17 @@ export const backupCommand = command({
   details: `The cluster may be running or stopped. With - as FILE, the backup is written to stdout.
 It contains all API objects, including Secrets, and with --volumes the contents of volumes. By default, it is a
 plain snapshot of the store. Each backup is verified, and the claims whose data it lacks are listed.
-A running cluster also takes full backups on a schedule; see \`naru up --help\`.`,
-  usage: 'naru backup FILE [flags]',
+While a volume is read, its pods run their backup hooks, or are paused for up to 10 s.
+A running cluster also takes backups on a schedule; see --backup-to in \`naru up --help\`.`,
+  usage: 'naru backup (FILE | --rotate | --list) [flags]',
   flags: backupFlags,
   words: [0, 1],
   async run({ words: [name], values, context, backend, usageError }) {
+    const named = parseRepositoryFlags('from', values, context.cwd);
+    if (values.list && (name !== undefined || values.rotate))
+      throw new UsageError('--list cannot be used with FILE or --rotate');
+    if (values.list) return await (await backend()).listBackups(named);
+    if (Object.keys(named).length > 0) throw new UsageError('--from and --backup-credentials require --list');
     if (name === undefined && !values.rotate) throw usageError();
     if (values.rotate && (name !== undefined || values.format === 'etcd' || values.volumes))
       throw new UsageError('--rotate cannot be used with FILE, --format or --volumes');
@@ -176,18 +192,27 @@ export const restoreCommand = command({
   summary: 'Restore a cluster from a backup',
   details: `The cluster must be stopped, on all its control-plane machines.
 FILE is a full backup, or a snapshot from \`naru backup\` or from etcd.
+With --from, the backup is by default the newest complete one in the repository.
 A full backup also restores the keys and options, so the data directory may be empty.
 Of the volumes in a backup, those that no longer exist are restored.
 The claims that then have no data are listed.
 The previous data is kept in the data directory as kv-*.before-restore, with a number after each further restore.`,
-  usage: 'naru restore FILE [flags]',
+  usage: 'naru restore (FILE | --from REPOSITORY) [flags]',
   flags: restoreFlags,
-  words: [1, 1],
-  async run({ words: [name = ''], values, context, backend }) {
-    const file = resolve(context.cwd, name);
+  words: [0, 1],
+  async run({ words: [name], values, context, backend, usageError }) {
+    const named = {
+      ...parseRepositoryFlags('from', values, context.cwd),
+      at: parseAt(values.at),
+      lostNodes: values['lost-nodes'],
+    };
+    if ((name === undefined) === (named.repository === undefined)) throw usageError();
+    if (name !== undefined && Object.values(named).some((each) => each !== undefined))
+      throw new UsageError('--backup-credentials, --at and --lost-nodes require --from');
+    const source = name === undefined ? named : resolve(context.cwd, name);
     const { 'to-kv-raft': toKvRaft, 'replace-keys': replacesKeys, 'disable-auth': disableAuth, force } = values;
     return await (
       await backend()
-    ).restore({ file, toKvRaft, replacesKeys, disableAuth, force, startsAtBoot: values.service });
+    ).restore({ source, toKvRaft, replacesKeys, disableAuth, force, startsAtBoot: values.service });
   },
 });

@@ -1,7 +1,7 @@
 /** Relates a cluster's claims to the volume directories of this machine. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { isLocalVolume, localVolumeDirectories, wellKnownLabels, type PersistentVolume } from '@naru/api';
+import { isLocalVolume, localVolumeDirectories, nodeOfVolume, type PersistentVolume } from '@naru/api';
 import type { ControlPlane } from '../machine/machine.ts';
 import { flagValue } from '../spec/process-spec.ts';
 import { diskVolumesOf } from '../state/volume-directories.ts';
@@ -14,20 +14,13 @@ interface Claim {
   readonly node: string | undefined;
 }
 
-function nodeOf({ spec }: PersistentVolume): string | undefined {
-  const names = (spec?.nodeAffinity?.required?.nodeSelectorTerms ?? [])
-    .flatMap(({ matchExpressions = [] }) => matchExpressions)
-    .flatMap(({ key, operator, values = [] }) => (key === wellKnownLabels.hostname && operator === 'In' ? values : []));
-  return names.length === 1 ? names[0] : undefined;
-}
-
 /** The claims that these volumes are bound to, sorted by name. The phase is set only after the binding, so it may still be Pending. */
 export function boundClaims(volumes: readonly PersistentVolume[]): readonly Claim[] {
   return volumes
     .flatMap((volume) => {
       const { namespace, name, uid } = volume.spec?.claimRef ?? {};
       const isBound = uid !== undefined && !['Released', 'Failed'].includes(volume.status?.phase ?? '');
-      return isBound ? { name: `${namespace}/${name}`, volume, node: nodeOf(volume) } : [];
+      return isBound ? { name: `${namespace}/${name}`, volume, node: nodeOfVolume(volume) } : [];
     })
     .toSorted((a, b) => a.name.localeCompare(b.name, 'en'));
 }

@@ -1,4 +1,4 @@
-/** The packages that have the programs of container nodes, and the command that installs them. */
+/** The packages that have the programs of container nodes and backups, and the command that installs them. */
 import { hasProgram } from '@naru/node';
 import type { Unmet } from './unmet.ts';
 
@@ -24,6 +24,7 @@ const packages = {
   iptables: { ...sameName('iptables'), dnf: 'iptables-nft' },
   nft: sameName('nftables'),
   conntrack: { ...sameName('conntrack-tools'), 'apt-get': 'conntrack' },
+  restic: sameName('restic'),
   rootlesskit: sameName('rootlesskit'),
   slirp4netns: sameName('slirp4netns'),
   newuidmap: shadow,

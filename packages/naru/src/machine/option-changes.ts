@@ -36,6 +36,8 @@ function byFlag(options: Options): ReadonlyMap<string, string> {
     'backup-interval': seconds(backups?.intervalMs),
     'backup-retention': backups?.retention,
     'backup-dir': backups?.dir,
+    'backup-to': backups?.repository,
+    'backup-credentials': backups?.credentials,
     'node-name': options.nodeName,
     'node-ip': options.nodeIp,
     'node-labels': options.labels,

@@ -33,6 +33,8 @@ function controlPlaneProblems(placement: Placement, given: Given): readonly Prob
   const address = options.machines?.self.address ?? nodes.identity?.address;
   return [
     conflict && `a compact cluster (--compact) cannot have ${conflict}`,
+    (options.backups?.repository === undefined) !== (options.backups?.credentials === undefined) &&
+      '--backup-to and --backup-credentials go together; the file needs at least a line RESTIC_PASSWORD=…',
     etcd && given.kv && '--kv cannot be used with an external etcd (--etcd-servers)',
     etcd &&
       (options.machines?.self.members.length ?? 0) > 0 &&

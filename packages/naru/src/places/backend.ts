@@ -1,10 +1,11 @@
 /** The commands' interface to a cluster, whether `naru up`, `--runtime docker` or Compose runs it. */
 import { UsageError } from '@naru/component';
+import type { ClaimRequest } from '../backups/repository/restore-claim.ts';
 import type { ClusterChoices } from '../machine/resolve-cluster.ts';
 import type { HostRuntimeRequest } from '../nodes/host/runtime-checks.ts';
 import type { ClusterPkiOptions } from '../pki/cluster-pki.ts';
 import type { JoinOptions } from '../spec/join-options.ts';
-import type { RowOptions } from '../spec/options.ts';
+import type { BackupOptions, RowOptions } from '../spec/options.ts';
 import type { BackupTarget } from '../store/take-backup.ts';
 import type { ControlAction } from '../supervisor/control/control-server.ts';
 
@@ -53,8 +54,14 @@ export interface BackupRequest extends Pick<BackupTarget, 'file' | 'forEtcd'> {
   readonly hasVolumes?: boolean;
 }
 
+/** What is left out is as in the cluster's options. */
+export type RepositoryRequest = Pick<BackupOptions, 'repository' | 'credentials'>;
+
 export interface RestoreRequest {
-  readonly file: string;
+  /** A file, or a backup in a repository. */
+  readonly source:
+    | string
+    | (RepositoryRequest & { readonly at: string | undefined; readonly lostNodes: readonly string[] | undefined });
   readonly toKvRaft: boolean;
   readonly replacesKeys: boolean;
   readonly force: boolean;
@@ -104,7 +111,9 @@ export interface Backend {
   member(request: MemberRequest): Outcome;
   backup(request: BackupRequest): Outcome;
   rotateBackups(): Outcome;
+  listBackups(request: RepositoryRequest): Outcome;
   restore(request: RestoreRequest): Outcome;
+  restoreClaim(request: ClaimRequest): Outcome;
   load(images: readonly string[]): Outcome;
   listImages(): Outcome;
   removeImages(images: readonly string[]): Outcome;

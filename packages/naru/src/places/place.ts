@@ -17,6 +17,8 @@ export interface UserNamespaces {
   ports(cluster: NamespacedCluster): readonly { readonly name: string; readonly port: number }[];
   /** The words to put before the supervisor's command line, which create them. */
   launcher(cluster: NamespacedCluster, env: NodeJS.ProcessEnv): Promise<readonly string[]>;
+  /** The words to put before a program outside them that handles the files of containers. */
+  readonly fileLauncher: readonly string[];
   /** Prepares them from the inside. The ports stay published until disposal. */
   prepare(cluster: NamespacedCluster, logger: Logger, env: NodeJS.ProcessEnv): Promise<AsyncDisposable>;
   /** The path under which this process sees their root directory. */

@@ -31,7 +31,8 @@ export const keptVolumes: Layout = { 'node(-\\d+)?': volumes };
 const kubeletRoot: Layout = {
   'eviction\\.reserve': 'file',
   'pods|plugins|runtime': 'tree-with-mounts',
-  'container-logs|device-plugins|dra|image-pulls|network|pki|plugins_registry|pod-logs': 'tree',
+  'backup-cache|backup-holds|container-logs|device-plugins|dra|image-pulls|network|pki|plugins_registry|pod-logs':
+    'tree',
   ...volumes,
 };
 
@@ -66,7 +67,7 @@ export const layouts = {
       'member(\\.restoring|\\.replaced-\\w+)?': 'tree',
     },
     'cluster\\.json\\.before-restore(-\\d+)?': 'file',
-    'rootlesskit-state|restored-files': 'tree',
+    'backup-cache|rootlesskit-state|restored-files': 'tree',
     '(agreement|backups|kubeconfig-merges|node-removals)\\.json': 'file',
     // The finished backups are not listed, so they survive a reset.
     backups: { '\\.unfinished-[\\da-f]+-\\d+': 'tree' },
@@ -93,6 +94,7 @@ export const GITIGNORE = `# Written by naru. These files hold a cluster's keys a
 /admin.pem*
 /agreement.json*
 /api-servers*
+/backup-cache/
 /backups*
 /cluster.json*
 /containerd/
@@ -134,6 +136,8 @@ export const files = {
   monitoringPem: 'monitoring.pem',
   dashboardKubeconfig: 'dashboard.kubeconfig',
   logs: 'logs',
+  /** restic's cache and temporary files. */
+  backupCache: 'backup-cache',
   processes: 'processes.json',
   cluster: 'cluster.json',
   joinedNode: 'node.json',

@@ -60,6 +60,15 @@ export interface BackupOptions {
   readonly retention?: number | undefined;
   /** An absolute path. */
   readonly dir?: string | undefined;
+  readonly repository?: string | undefined;
+  readonly credentials?: string | undefined;
+}
+
+export interface RepositoryOptions {
+  /** As restic names it. A directory is an absolute path. */
+  readonly repository: string;
+  /** The absolute path of the file with its password. */
+  readonly credentials: string;
 }
 
 /** The address ranges of nodes that run images, as dual-stack lists. A family that is left out has the range of the port base. */
@@ -105,6 +114,7 @@ export interface BackupSettings {
   readonly intervalMs: number;
   readonly retention: number;
   readonly dir: string;
+  readonly target?: RepositoryOptions;
 }
 
 /** The interval and the retention are k3s's. */
@@ -121,8 +131,11 @@ export function backupSettings({
     intervalMs = backupDefaults.intervalMs,
     retention = backupDefaults.retention,
     dir = join(dataDir, 'backups'),
+    repository,
+    credentials,
   } = backups;
-  return { intervalMs, retention, dir };
+  const hasTarget = repository !== undefined && credentials !== undefined;
+  return { intervalMs, retention, dir, ...(hasTarget && { target: { repository, credentials } }) };
 }
 
 /** kubeadm's rule for a name in a certificate. */

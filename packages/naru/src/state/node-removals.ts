@@ -1,4 +1,4 @@
-/** node-removals.json: the nodes that a change of options has dropped, until their Nodes are deleted. */
+/** node-removals.json: the nodes that a change of options or a restore has dropped, until their Nodes are deleted. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
@@ -11,6 +11,8 @@ export interface NodeRemoval {
   readonly name: string;
   readonly address: string;
   readonly droppedAtMs: number;
+  /** Set if the machine is lost, and a restore has put its volumes on this node. */
+  readonly heir?: string | undefined;
   /** Why the last attempt failed. */
   readonly failure?: string;
 }

@@ -60,7 +60,13 @@ export const clusterFileSchema = named(
       ),
       hostRuntime,
       backups: object(
-        { intervalMs: integer({ minimum: 0 }), retention: integer({ minimum: 1 }), dir: nonEmptyString },
+        {
+          intervalMs: integer({ minimum: 0 }),
+          retention: integer({ minimum: 1 }),
+          dir: nonEmptyString,
+          repository: nonEmptyString,
+          credentials: nonEmptyString,
+        },
         { additionalProperties: true },
       ),
       machine: object(
@@ -157,7 +163,7 @@ export const nodeRemovalsFileSchema = named(
   record({
     nodes: array(
       object(
-        { name: nonEmptyString, address: string, droppedAtMs: number, failure: string },
+        { name: nonEmptyString, address: string, droppedAtMs: number, failure: string, heir: nonEmptyString },
         { required: ['name', 'address', 'droppedAtMs'], additionalProperties: true },
       ),
     ),

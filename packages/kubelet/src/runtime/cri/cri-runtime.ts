@@ -189,6 +189,12 @@ export class CriRuntime implements RuntimeService {
     return await this.#status(containerId, summary.podSandboxId);
   }
 
+  async containerPid(containerId: string): Promise<number | undefined> {
+    type Verbose = { readonly info: { readonly info?: string } };
+    const { info } = await this.#call<Verbose>('ContainerStatus', { containerId, verbose: true });
+    return (JSON.parse(info.info ?? '{}') as { readonly pid?: number }).pid || undefined;
+  }
+
   async listContainerStats(): Promise<readonly ContainerStats[]> {
     const { stats } = await this.#call<{ readonly stats: readonly ContainerStatsMessage[] }>('ListContainerStats');
     return stats.flatMap((each) => containerStatsOf(each) ?? []);

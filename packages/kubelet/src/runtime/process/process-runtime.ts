@@ -210,6 +210,11 @@ export class ProcessRuntime implements RuntimeService {
     return this.#container(containerId).status();
   }
 
+  async containerPid(containerId: string): Promise<number | undefined> {
+    const { isRunning, leader } = this.#container(containerId);
+    return isRunning ? leader?.pid : undefined;
+  }
+
   async listContainerStats(): Promise<readonly ContainerStats[]> {
     const timestamp = this.#options.clock.now();
     const running = [...this.#containers.values()].filter((container) => container.isRunning);

@@ -58,8 +58,13 @@ export async function collectInvitation({ pki, options, nodes }: ControlPlane): 
     files[name] = text;
   }
   const extraConfig = options.extraConfig?.filter(isForControlPlane);
-  // Not the directory, which may not exist on another machine.
-  const backups = options.backups && { ...options.backups, dir: undefined };
+  // Not the directory, which may not exist on another machine, nor the repository, which gets all machines' volumes from this one.
+  const backups = options.backups && {
+    ...options.backups,
+    dir: undefined,
+    repository: undefined,
+    credentials: undefined,
+  };
   const configFiles: Record<string, string> = {};
   for (const value of extraConfig ?? []) {
     const digest = await digestOf(value);

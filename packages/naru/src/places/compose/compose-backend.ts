@@ -98,6 +98,8 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
     logs: instead('run `docker compose logs SERVICE`'),
     rotateBackups: instead('run `(umask 077; docker compose run --rm -T backup --full > FILE)`'),
     restore: instead('run `docker compose down`, then `docker compose run --rm -T restore < FILE`'),
+    listBackups: instead('it has no backup repository'),
+    restoreClaim: instead('it has no backup repository'),
     createToken: instead('other hosts cannot join it; add a node service instead'),
     control: async (action) =>
       await instead(`run \`docker compose ${action === 'resume' ? 'unpause' : action} SERVICE\``)(),

@@ -120,6 +120,7 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
   const cluster = new DockerCluster(record, context);
   const because = (reason: string) => unsupported(`the cluster in ${dataDir} runs in Docker: ${reason}`);
   const unit = because('it needs no unit, because the Docker engine restarts a cluster that was started with --detach');
+  const noRepository = because('it has no backup repository');
   /** In a temporary container if the cluster is stopped. */
   const run = async (): Promise<number> => await relay(await cluster.start(inner(context)), context);
   const passOn = async (): Promise<number> => await cluster.requireRunning().then(run);
@@ -141,7 +142,12 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
       await writeWhole(file, snapshotOf(cluster, context));
       return await printSize(file, context);
     },
-    restore: async ({ file, startsAtBoot }) => await (startsAtBoot === true ? unit() : restore(cluster, file, context)),
+    async restore({ source, startsAtBoot }) {
+      if (startsAtBoot === true) return await unit();
+      return await (typeof source === 'string' ? restore(cluster, source, context) : noRepository());
+    },
+    listBackups: noRepository,
+    restoreClaim: noRepository,
     load: async (images) => await load(cluster, images, context),
     watch: passOn,
     dashboard: passOn,

@@ -41,7 +41,7 @@ export async function collectHostFiles(given: readonly Flag[], cwd: string): Pro
     if (name.startsWith('etcd-')) throw new UsageError(`--${name}: --runtime docker does not support an external etcd`);
     if (name === 'container-runtime-endpoint' || name === 'local-volume-dir')
       throw new UsageError(`--${name} cannot be used with --runtime docker`);
-    if (name === 'backup-dir')
+    if (['backup-dir', 'backup-to', 'backup-credentials'].includes(name))
       throw new UsageError(
         `--${name} cannot be used with --runtime docker; \`naru backup FILE --full\` writes to the host`,
       );

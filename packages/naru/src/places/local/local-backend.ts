@@ -1,5 +1,7 @@
 /** A cluster or a joined node whose supervisor runs on this host. */
 import { UsageError } from '@naru/component';
+import { restoreClaim } from '../../backups/repository/restore-claim.ts';
+import { printCatalog } from '../../backups/repository/restore-cluster.ts';
 import { rotateBackups } from '../../backups/rotate-backups.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
@@ -7,7 +9,6 @@ import type { ControlPlane } from '../../machine/machine.ts';
 import { savedCluster, savedMachine } from '../../machine/saved-machine.ts';
 import { kindOf } from '../../state/data-dir.ts';
 import { memberDataDirs } from '../../store/member-launch.ts';
-import { printSize } from '../../store/take-backup.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
 import type { Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
@@ -61,8 +62,11 @@ export function localBackend(context: CommandContext): Backend {
     async rotateBackups() {
       const cluster = await controlPlane();
       if (kindOf(dataDir) === undefined) throw new NotRunningError(`no cluster found in ${dataDir}`);
-      await printSize(await rotateBackups(cluster, context), context);
+      await rotateBackups(cluster, context);
     },
+    listBackups: async (request) => await printCatalog(request, await controlPlane(), context),
+    restoreClaim: async (request) =>
+      await supervisor.status().then(async () => await restoreClaim(request, await controlPlane(), context)),
     restore: async (request) => await check(request).then(async () => await restore(request, context)),
     createToken: async (request) => await createToken(ownCluster(await controlPlane(), context), request, context),
     async control(action, name) {

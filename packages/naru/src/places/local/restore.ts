@@ -1,12 +1,19 @@
 /** `naru restore` into a data directory. */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { UsageError } from '@naru/component';
 import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { isArchive, readArchive, type Configuration } from '../../backups/backup-archive.ts';
 import { readKeys } from '../../backups/cluster-keys.ts';
 import { isPoolInUse } from '../../backups/pool-conflict.ts';
-import { planRestore, type RestorePlan } from '../../backups/restore-plan.ts';
+import {
+  fetchBackup,
+  findLostNodes,
+  restoreSavedVolumes,
+  withHeirs,
+  type FetchedBackup,
+} from '../../backups/repository/restore-cluster.ts';
+import { parseCluster, planRestore, type RestorePlan } from '../../backups/restore-plan.ts';
 import { inspectSnapshot } from '../../backups/snapshot-contents.ts';
 import { checkVolumeTargets, restoreVolumes } from '../../backups/volume-backup.ts';
 import { RefusedError } from '../../base/errors.ts';
@@ -22,10 +29,12 @@ import {
 } from '../../membership/control-plane/supersede-store.ts';
 import { machinesToAsk, type StoreMark } from '../../spec/agreement.ts';
 import type { ListedMachine } from '../../spec/machines.ts';
+import type { BackupOptions } from '../../spec/options.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
 import { readAgreement } from '../../state/agreement-file.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { forgetMachines } from '../../state/machine-list-file.ts';
+import { readNodeRemovals, saveNodeRemovals } from '../../state/node-removals.ts';
 import { createDiskVolumes } from '../../state/volume-directories.ts';
 import { memberDataDir, memberDataDirs } from '../../store/member-launch.ts';
 import { restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
@@ -48,6 +57,8 @@ interface Restore {
   /** Undefined for a plain snapshot. */
   readonly backup: Configuration | undefined;
   readonly request: RestoreRequest;
+  /** The file of the backup, or where in a repository it is. */
+  readonly origin: string | FetchedBackup;
 }
 
 /** The other machines of the store that is replaced. @throws RefusedError while one of them serves it */
@@ -72,7 +83,7 @@ async function mustLeavePool(
   return pool !== undefined && plan?.formerAddress !== undefined && (force || (await isPoolInUse(pool, services)));
 }
 
-function describeClaims({ volumes }: SnapshotContents, controlPlane: ControlPlane): readonly string[] {
+function describeClaims({ volumes }: Pick<SnapshotContents, 'volumes'>, controlPlane: ControlPlane): readonly string[] {
   const { lost, elsewhere } = claimsWithoutData(volumes, controlPlane);
   return [
     ...describeLostClaims(lost),
@@ -99,9 +110,31 @@ function describeFormer(former: readonly ListedMachine[], { nodes }: ControlPlan
   ];
 }
 
+/** Only a repository has the volumes of other machines. */
+async function lostNodes(
+  { snapshot, backup, request }: Restore,
+  controlPlane: ControlPlane,
+  plan: RestorePlan | undefined,
+  context: CommandContext,
+): ReturnType<typeof findLostNodes> {
+  const { source, force } = request;
+  if (typeof source === 'string') return [];
+  const contents = await inspectSnapshot(snapshot, parseCluster(backup?.options, context.dataDir), backup?.files);
+  const isCopy = force && plan?.formerAddress !== undefined;
+  const lost = await findLostNodes(contents, controlPlane, { named: source.lostNodes, isCopy });
+  for (const { name, heir } of lost) context.print(`node ${name} counts as lost, so its volumes come back on ${heir}`);
+  return lost;
+}
+
+/** A forced restore may be a rehearsal, whose backups must not become the newest ones of the original. */
+function backupsAfter({ request, origin }: Restore, saved: BackupOptions | undefined): BackupOptions | undefined {
+  if (request.force) return saved && { ...saved, repository: undefined, credentials: undefined };
+  return typeof origin === 'string' ? saved : { ...saved, ...origin.target };
+}
+
 /** @returns whether the cluster has lost its pool, which the user can give back only before its first start */
 async function install(restoring: Restore, context: CommandContext): Promise<boolean> {
-  const { snapshot, before, backup, request } = restoring;
+  const { snapshot, before, backup, request, origin } = restoring;
   const plan = backup && (await planRestore(backup, { dataDir: context.dataDir, replacesKeys: request.replacesKeys }));
   const planned = plan?.controlPlane ?? before;
   const { options } = planned;
@@ -114,8 +147,10 @@ async function install(restoring: Restore, context: CommandContext): Promise<boo
     );
   checkVolumeTargets(backup?.volumes ?? [], options, { needsDisk: adoptsOptions });
   const former = await formerMachines(restoring);
+  const backups = adoptsOptions ? backupsAfter(restoring, options.backups) : options.backups;
   // The restored store has members on this machine only.
-  const controlPlane = reconfigure(planned, { machines: undefined, etcd: keepsEtcd ? etcd : undefined });
+  const controlPlane = reconfigure(planned, { machines: undefined, etcd: keepsEtcd ? etcd : undefined, backups });
+  const lost = await lostNodes(restoring, controlPlane, plan, context);
   const prepare = await claimDataDir(dataDir, 'cluster');
   const notes = [...(plan?.notes ?? [])];
   let leavesPool = false;
@@ -123,9 +158,15 @@ async function install(restoring: Restore, context: CommandContext): Promise<boo
     await plan?.install();
     if (adoptsOptions) await createDiskVolumes(options);
     await controlPlane.nodes.openHost(context).adoptVolumes?.();
-    if (backup?.volumes !== undefined) await restoreVolumes(request.file, controlPlane, context);
     const contents = await inspectSnapshot(snapshot, controlPlane);
-    notes.push(...describeClaims(contents, controlPlane));
+    const volumes = withHeirs(contents.volumes, lost);
+    if (typeof origin !== 'string') await restoreSavedVolumes(origin, { controlPlane, volumes }, context);
+    else if (backup?.volumes !== undefined) await restoreVolumes(origin, controlPlane, context);
+    const dropped = (await readNodeRemovals(dataDir)).filter(({ heir }) => heir === undefined);
+    await saveNodeRemovals(dataDir, [...dropped, ...lost]);
+    notes.push(...describeClaims({ volumes }, controlPlane));
+    if (adoptsOptions && backups?.repository !== undefined)
+      notes.push(`Scheduled backups go on to ${backups.repository}, with the credentials in ${backups.credentials}.`);
     leavesPool = await mustLeavePool(plan, contents, request);
     if (leavesPool)
       notes.push(
@@ -161,24 +202,31 @@ async function install(restoring: Restore, context: CommandContext): Promise<boo
   return leavesPool;
 }
 
-async function restoreFile(request: RestoreRequest, context: CommandContext): ReturnType<typeof install> {
-  const { file, replacesKeys } = request;
+async function restoreSource(request: RestoreRequest, context: CommandContext): ReturnType<typeof install> {
+  const { source, replacesKeys } = request;
   const { dataDir } = context;
   const before = await savedCluster(dataDir);
-  requireBackupFile(file);
+  if (typeof source === 'string') requireBackupFile(source);
   await using _lock = await lockStopped(dataDir);
-  if (await isArchive(file))
-    return await withTemporaryFile(
-      context,
-      async (snapshot) =>
-        await install({ snapshot, before, backup: await readArchive(file, snapshot), request }, context),
-    );
-  if (replacesKeys) throw new UsageError(`--replace-keys requires a full backup, and ${file} is not one`);
-  return await install({ snapshot: file, before, backup: undefined, request }, context);
+  if (typeof source === 'string' && !(await isArchive(source))) {
+    if (replacesKeys) throw new UsageError(`--replace-keys requires a full backup, and ${source} is not one`);
+    return await install({ snapshot: source, before, backup: undefined, request, origin: source }, context);
+  }
+  return await withTemporaryFile(context, async (snapshot) => {
+    if (typeof source === 'string')
+      return await install(
+        { snapshot, before, backup: await readArchive(source, snapshot), request, origin: source },
+        context,
+      );
+    const origin = await fetchBackup(source, { dir: dirname(snapshot), before }, context);
+    const volumes = origin.backup.volumes.map(({ volume }) => volume);
+    const backup = { ...(await readArchive(origin.archive, snapshot)), volumes };
+    return await install({ snapshot, before, backup, request, origin }, context);
+  });
 }
 
 export async function restore(request: RestoreRequest, context: CommandContext): Promise<number> {
-  const hasLostPool = await restoreFile(request, context);
+  const hasLostPool = await restoreSource(request, context);
   if (request.startsAtBoot !== true) return 0;
   const start = { detach: true, adopt: false, startsAtBoot: true, timeoutMs: START_TIMEOUT_MS };
   if (!hasLostPool) return await up({ ...start, existing: true, chosen: {}, hostRuntime: {} }, context);

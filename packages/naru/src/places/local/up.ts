@@ -1,8 +1,11 @@
 /** `naru up` on this host. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { UsageError } from '@naru/component';
 import { memoryLimitBytes } from '@naru/node/machine-memory';
+import { toolsOf } from '../../backups/local-tools.ts';
+import { prepareRepositories } from '../../backups/repository/repositories.ts';
 import { markBackupDir } from '../../backups/rotate-backups.ts';
 import { unsupportedSystem } from '../../base/installation.ts';
 import { withCommands, type CommandContext } from '../../base/terminal.ts';
@@ -18,6 +21,7 @@ import { checkAgreement } from '../../membership/control-plane/machine-agreement
 import { ensureClusterPki } from '../../pki/cluster-pki.ts';
 import { pkiOptions } from '../../pki/pki-options.ts';
 import { files } from '../../spec/data-dir-layout.ts';
+import { backupSettings } from '../../spec/options.ts';
 import { describeMemoryShortage } from '../../spec/memory-budget.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { memberDataDirs } from '../../store/member-launch.ts';
@@ -106,6 +110,10 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
       async beforeSave() {
         const backupDir = options.backups?.dir;
         if (backupDir !== undefined && backupDir !== before?.options.backups?.dir) await markBackupDir(backupDir);
+        const { target } = backupSettings(options);
+        // An unchanged repository is left alone: the cluster must start while it is out of reach.
+        if (target !== undefined && !isDeepStrictEqual(target, before && backupSettings(before.options).target))
+          await prepareRepositories(target, toolsOf(controlPlane, context), context);
         if (before !== undefined) await recordDroppedNodes(before, controlPlane);
       },
     });

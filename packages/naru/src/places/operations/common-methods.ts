@@ -58,7 +58,9 @@ export function commonMethods(
     async backup({ isFull, hasVolumes, file, forEtcd }) {
       const cluster = await controlPlane();
       const options = { controlPlane: cluster, file, stopped: stopped(cluster), forEtcd };
-      await (isFull ? takeFullBackup({ ...options, hasVolumes }, context) : takePlainBackup(options, context));
+      await (isFull
+        ? takeFullBackup({ ...options, volumes: hasVolumes === true ? 'archived' : undefined }, context)
+        : takePlainBackup(options, context));
       if (file !== undefined) await printSize(file, context);
     },
     listTokens: async () => await listTokens(context),

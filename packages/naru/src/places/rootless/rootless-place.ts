@@ -12,12 +12,14 @@ import { fixedPorts, prepareLauncher, stopNamespaces } from './rootlesskit.ts';
 /** A socket's path has at most 107 bytes. RootlessKit's and the kubelets' sockets are in the data directory. */
 export const DATA_DIR_BYTES_MAX = 70;
 
-function problems({ dataDir, listen, etcd }: ClusterOptions): readonly Problem[] {
+function problems({ dataDir, listen, etcd, backups }: ClusterOptions): readonly Problem[] {
   const local = loopbackServerOf(etcd);
   return [
     Buffer.byteLength(dataDir) > DATA_DIR_BYTES_MAX &&
       `--data-dir: ${dataDir} is too long for the sockets in it; choose a path of at most ${DATA_DIR_BYTES_MAX} bytes`,
     listen && '--listen with --runtime containerd requires root; without root, ports are served on 127.0.0.1 only',
+    /^(?!\/).*[/@:](?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/]|$)/u.test(backups?.repository ?? '') &&
+      '--backup-to: without root, a cluster with --runtime containerd cannot reach localhost; use another address of this host',
     local &&
       `--etcd-servers: without root, a cluster with --runtime containerd cannot reach ${local}; use another address of this host`,
   ];
@@ -28,6 +30,7 @@ export const rootlessPlace = (cgroups: CgroupSource): Place => ({
   namespaces: {
     ports: fixedPorts,
     launcher: async (cluster, env) => await prepareLauncher(cluster, cgroups, env),
+    fileLauncher: ['rootlesskit'],
     prepare: async (cluster, logger, env) => await prepareNamespaces(cluster, cgroups, logger, env),
     root: clusterRoot,
     stop: stopNamespaces,
@@ -36,7 +39,6 @@ export const rootlessPlace = (cgroups: CgroupSource): Place => ({
   // The supervisor adds it to /etc/hosts in its mount namespace.
   hostTarget: HOST_NAME,
   reservedCidrs: slirp.cidr,
-  whyNoVolumeBackup: 'without root, the files of containers belong to other users',
   problems,
   notice: [
     'Without root, this host reaches pods only through the ingress and NodePorts on localhost, or kubectl port-forward.',

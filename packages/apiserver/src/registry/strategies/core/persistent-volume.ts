@@ -3,6 +3,7 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  isLocalVolume,
   pushAll,
   semanticDeepEqual,
   volumeAnnotations,
@@ -151,7 +152,9 @@ function validatePersistentVolumeUpdate(object: UnstructuredObject, oldObject: U
   pushAll(errors, immutable('volumeMode', spec.volumeMode, old.volumeMode));
   if (old.volumeAttributesClassName !== undefined && spec.volumeAttributesClassName === undefined)
     errors.push(fieldForbidden('spec.volumeAttributesClassName', 'update from non-nil value to nil is forbidden'));
-  if (old.nodeAffinity !== undefined && !semanticDeepEqual(withNewerLabels(spec), withNewerLabels(old)))
+  // naru moves the volumes of its own provisioner between nodes. Replacing the object would leave their claims Lost for a while.
+  const isPinned = old.nodeAffinity !== undefined && !isLocalVolume(oldObject);
+  if (isPinned && !semanticDeepEqual(withNewerLabels(spec), withNewerLabels(old)))
     errors.push(fieldInvalid('nodeAffinity', spec.nodeAffinity ?? null, immutableMessage));
   return errors;
 }

@@ -1,6 +1,20 @@
 /** Drains and deletes the Node of a kubelet that will not start again. Each step can be repeated. */
-import { controllerOf, isMirrorPod, keyOf, nodes, parseTime, pods, type Node, type Pod, type Stored } from '@naru/api';
-import { unlessGone, type Client } from '@naru/client';
+import {
+  controllerOf,
+  isLocalVolume,
+  isMirrorPod,
+  keyOf,
+  nodeOfVolume,
+  nodes,
+  parseTime,
+  persistentVolumes,
+  pods,
+  volumeOnNode,
+  type Node,
+  type Pod,
+  type Stored,
+} from '@naru/api';
+import { listAll, unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { NodeRemoval } from '../../../state/node-removals.ts';
 
@@ -31,18 +45,33 @@ export async function syncCordon(
   return removes ? node : undefined;
 }
 
+/** Points the volumes of a lost node at the node on which they were restored. */
+export async function bequeathVolumes(client: Client, { name, heir }: NodeRemoval, signal: AbortSignal): Promise<void> {
+  if (heir === undefined) return;
+  const patch = { spec: { nodeAffinity: volumeOnNode(heir) } };
+  for (const volume of (await listAll(client, persistentVolumes, { signal })).items)
+    if (isLocalVolume(volume) && nodeOfVolume(volume) === name)
+      await unlessGone(client.patch(persistentVolumes, volume.metadata.name, 'merge', patch, { signal }));
+}
+
 /** As with `kubectl drain`, the pods of DaemonSets and static pods are not evicted. */
 const needsEviction = (pod: Pod): boolean =>
   pod.metadata.deletionTimestamp === undefined && !isMirrorPod(pod) && controllerOf(pod)?.kind !== 'DaemonSet';
 
 /** @throws Error if a pod cannot be evicted yet; the Node then stays */
-export async function removeNode(client: Client, { metadata: node }: Stored<Node>, signal: AbortSignal): Promise<void> {
+export async function removeNode(
+  client: Client,
+  { metadata: node }: Stored<Node>,
+  signal: AbortSignal,
+  { isLost = false } = {},
+): Promise<void> {
   const list = async (): Promise<readonly Stored<Pod>[]> =>
     (await client.list(pods, { fieldSelector: `spec.nodeName=${node.name}`, metadataOnly: true, signal })).items;
   // The containers had their grace period when the cluster stopped, and no kubelet is left to confirm a deletion.
   const atOnce = (uid: string) => ({ gracePeriodSeconds: 0, preconditions: { uid } });
   const failures: string[] = [];
-  for (const pod of (await list()).filter(needsEviction)) {
+  // No disruption budget can keep the pods of a lost machine running.
+  for (const pod of isLost ? [] : (await list()).filter(needsEviction)) {
     const { name, namespace, uid } = pod.metadata;
     const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name }, deleteOptions: atOnce(uid) };
     await unlessGone(client.createSubresource(pods, name, 'eviction', eviction, { namespace, signal })).catch(
