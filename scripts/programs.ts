@@ -78,6 +78,11 @@ export async function ensureRestic(): Promise<string> {
   return (await onPath('restic')) ?? (await installDebian('restic', 'restic'));
 }
 
+/** Python, for what Node has no call for, such as mmap. */
+export async function ensurePython(): Promise<string> {
+  return (await onPath('python3')) ?? (await installDebian('python3', 'python3'));
+}
+
 /** setfacl and getfacl. */
 export async function ensureSetfacl(): Promise<string> {
   return (await onPath('setfacl')) ?? (await installDebian('setfacl', 'acl'));

@@ -27,6 +27,7 @@ using _disk = { [Symbol.dispose]: () => void execFileSync('umount', [disk]) };
 const commands =
   `status, logs kv-1, dashboard, doctor, member list, token list, token create, load absent.tar, service print,
   kill kv-1, pause kv-1, resume kv-1, restart kv-1, upgrade, join, backup out.tar --full, backup --rotate, leader, watch,
+  backup --list, volume restore default/data,
   envtest --bin-dir=bin, explore . --faults=none, completion bash, image list, kubeconfig merge --kubeconfig=merged,
   up --detach, server, down, pki --server=https://localhost:1, restore ${cluster.dataDir}/full.tar, reset`.split(
     /,\s+/u,

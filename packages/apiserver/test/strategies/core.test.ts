@@ -79,6 +79,15 @@ const volumeUpdates: readonly UpdateCase[] = [
   ],
   [
     'PersistentVolume',
+    {
+      metadata: { name: 'a', annotations: { 'pv.kubernetes.io/provisioned-by': 'naru.dev/local' } },
+      ...volumeSpec({ local: { path: '/a' }, nodeAffinity: atZone('z') }),
+    },
+    (volume) => (spec(volume)['nodeAffinity'] = atZone('z', 'b')),
+    [],
+  ],
+  [
+    'PersistentVolume',
     volumeSpec({ csi: { driver: 'd', volumeHandle: '1' } }),
     (volume) => ((spec(volume)['csi'] as Json)['controllerExpandSecretRef'] = { name: 's', namespace: 'n' }),
     [],

@@ -126,3 +126,26 @@ await t.test(
     manager.remove('u');
   },
 );
+
+await t.test('a paused pod is not probed, and a probe that the pause has interrupted does not count', async (t) => {
+  const clock = new VirtualClock();
+  const answers: PromiseWithResolvers<Probed>[] = [];
+  const manager = new ProbeManager({
+    clock,
+    probe: async () => await answers[answers.push(Promise.withResolvers()) - 1]!.promise,
+    onChange: () => undefined,
+    onWarning: () => undefined,
+  });
+  const livenessProbe = { exec: { command: ['true'] }, periodSeconds: 1, failureThreshold: 1 };
+  manager.sync(podWith({ livenessProbe }), runtimePod(containerStatus({ startedAt: clock.now() })));
+  await clock.advance(1);
+  const suspension = manager.suspend('u');
+  answers[0]?.resolve({ result: 'failure', output: 'timed out' });
+  await clock.advance(5000);
+  t.same([answers.length, manager.results('u').livenessFailed.size], [1, 0]);
+  suspension[Symbol.dispose]();
+  await clock.advance(1000);
+  answers[1]?.resolve({ result: 'failure', output: 'dead' });
+  await clock.advance(1);
+  t.same([...manager.results('u').livenessFailed], ['c1']);
+});

@@ -19,6 +19,9 @@ export interface BackupRecord {
   readonly lastFailure?: { readonly timeMs: number; readonly message: string } | undefined;
 }
 
+/** Keeps the record within one disk block. */
+const MESSAGE_LENGTH_MAX = 800;
+
 const fileIn = (dataDir: string): string => join(dataDir, 'backups.json');
 
 function isValid({ id, sinceMs, lastSuccess, lastUpload, lastCheck, lastFailure }: BackupRecord): boolean {
@@ -55,6 +58,10 @@ export async function changeBackupRecord(
   nowMs = Date.now(),
 ): Promise<void> {
   await saveBackupRecord(dataDir, { ...(await openBackupRecord(dataDir, nowMs)), ...changes });
+}
+
+export async function recordFailure(dataDir: string, message: string, timeMs: number): Promise<void> {
+  await changeBackupRecord(dataDir, { lastFailure: { timeMs, message: message.slice(0, MESSAGE_LENGTH_MAX) } }, timeMs);
 }
 
 export async function saveBackupRecord(dataDir: string, record: BackupRecord): Promise<void> {

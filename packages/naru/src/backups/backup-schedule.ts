@@ -7,15 +7,13 @@ import { commandFile } from '../base/installation.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { backupSettings, type ClusterOptions } from '../spec/options.ts';
 import { dueAtMs, FIRST_BACKUP_MS } from './backup-plan.ts';
-import { changeBackupRecord, openBackupRecord } from './backup-record.ts';
+import { openBackupRecord, recordFailure } from './backup-record.ts';
 
 /** The minimum time between the cluster's start, or one attempt, and the next attempt. */
 const PAUSE_MS = 60_000;
 const BACKUP_TIMEOUT_MS = 3_600_000;
 /** Each run of restic has a shorter deadline. */
 const UPLOAD_TIMEOUT_MS = 7 * 24 * 3_600_000;
-/** Keeps the record within one disk block. */
-const MESSAGE_LENGTH_MAX = 800;
 const NICENESS = 10;
 
 interface SchedulePorts {
@@ -37,10 +35,6 @@ export async function followSchedule(
   const pauseMs = Math.min(PAUSE_MS, settings.intervalMs);
   const waitMs = async (): Promise<number> =>
     dueAtMs(await openBackupRecord(dataDir, clock.now()), settings, clock.now()) - clock.now();
-  const recordFailure = async (message: string): Promise<void> => {
-    const lastFailure = { timeMs: clock.now(), message: message.slice(0, MESSAGE_LENGTH_MAX) };
-    await changeBackupRecord(dataDir, { lastFailure }, clock.now());
-  };
   while (!signal.aborted)
     try {
       // Timers stand still while the host is suspended, so a long wait is split.
@@ -51,7 +45,9 @@ export async function followSchedule(
       if (signal.aborted) return;
       const { message } = error as Error;
       print(`the scheduled backup failed: ${message}`);
-      await recordFailure(message).catch((cause: Error) => print(`failed to record that: ${cause.message}`));
+      await recordFailure(dataDir, message, clock.now()).catch((cause: Error) =>
+        print(`failed to record that: ${cause.message}`),
+      );
     }
 }
 

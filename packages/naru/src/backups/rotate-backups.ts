@@ -12,7 +12,7 @@ import type { ControlPlane } from '../machine/machine.ts';
 import { backupSettings, type BackupSettings } from '../spec/options.ts';
 import { printSize } from '../store/take-backup.ts';
 import { backupIdOf, backupName, expiredBackups } from './backup-plan.ts';
-import { changeBackupRecord, openBackupRecord, type BackupRecord } from './backup-record.ts';
+import { changeBackupRecord, openBackupRecord, recordFailure, type BackupRecord } from './backup-record.ts';
 import { takeFullBackup } from './full-backup.ts';
 import { toolsOf } from './local-tools.ts';
 import { ARCHIVE_NAME } from './repository/catalog.ts';
@@ -126,7 +126,13 @@ async function rotate(controlPlane: ControlPlane, context: CommandContext): Prom
       if (target !== undefined) await copyFile(file, archive);
     }
     if (target !== undefined)
-      await uploadAndMaintain({ dir: workDir, volumes }, { controlPlane, target, record, timeMs }, context);
+      await uploadAndMaintain({ dir: workDir, volumes }, { controlPlane, target, record, timeMs }, context).catch(
+        async (error: unknown) => {
+          // `naru status` then shows it, also if the user has started this backup.
+          if (!context.signal.aborted) await recordFailure(dataDir, messageOf(error), Date.now());
+          throw error;
+        },
+      );
     await changeBackupRecord(dataDir, { lastFailure: undefined });
   } finally {
     await removeTree(workDir);

@@ -42,14 +42,14 @@ function locationOf({ location, variables }: Repository): string {
   return location.replace(/^rest:https?:\/\//u, (scheme) => `${scheme}${credentials}@`);
 }
 
-/** restic's message in one line, without its retries and without any credential. */
+/** restic's message in one line, without its retries and without the storage's credentials. It never prints its own password. */
 function describeFailure({ code, reason }: ProgramError, { variables }: Repository): string {
   if (code === NOT_FOUND) return 'restic is not installed';
   const lines = reason.split('\n').filter((each) => !/retrying after|^\[rootlesskit|^\s|^$/u.test(each));
   const fatal = lines.findIndex((each) => /^Fatal: |^unable to create lock/u.test(each));
   let text = (lines[fatal] ?? lines[0] ?? reason).replace(/^Fatal: /u, '');
   for (const [name, value] of Object.entries(variables))
-    if (/PASSWORD|SECRET|KEY|TOKEN|SAS|PROXY/u.test(name) && value !== '')
+    if (/REST_PASSWORD|OS_PASSWORD|SECRET|_KEY(?!_HINT)|TOKEN|SAS|HTTPS?_PROXY/u.test(name) && value !== '')
       for (const each of [value, encodeURIComponent(value)]) text = text.replaceAll(each, '***');
   return text.slice(0, PROBLEM_LENGTH_MAX);
 }

@@ -20,8 +20,10 @@ export async function watchChanges(
     return (await runProgram(program, args, { env: { PATH: path }, signal, timeoutMs: BULK_TIMEOUT_MS })).stdout;
   };
   const sinceMs = Date.now() + (isPaused ? 1 : -TICK_MS);
-  // Afterwards no page is dirty, so the first write to a mapped file updates its times too.
-  if (!isPaused) await run('sync', '--file-system', ...paths);
+  // Afterwards no page is dirty, so the first write to a mapped file updates its times too. A pause needs that only for the next backup.
+  const synced = run('sync', '--file-system', ...paths);
+  if (isPaused) void synced.catch(() => undefined);
+  else await synced;
   const then = marksFiles ? ['-type', 'f', '-exec', 'touch', '-a', '-c', '-h', '{}', '+'] : ['-quit'];
   return async () =>
     await run('find', ...paths, '-xdev', '-newerct', `@${sinceMs / 1000}`, '-printf', '.', ...then).then(

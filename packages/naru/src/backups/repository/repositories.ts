@@ -62,6 +62,13 @@ export async function openRepositories(options: RepositoryOptions, given: Tools)
   return { cluster, volumes: await volumesOf(cluster, tools), tools };
 }
 
+/** Names the volumes' key, if the repository can be locked. Trying the user's key first would add half a second to each pause. */
+export async function withKeyHint({ volumes, ...rest }: Repositories): Promise<Repositories> {
+  const listed = await ask(volumes, ['key', 'list', '--json'], rest.tools).catch(() => '[]');
+  const { id = '' } = (JSON.parse(listed) as { id: string; current: boolean }[]).find(({ current }) => current) ?? {};
+  return { ...rest, volumes: { ...volumes, variables: { ...volumes.variables, RESTIC_KEY_HINT: id } } };
+}
+
 /** Creates what is missing. Call it when the options have changed. @throws RefusedError */
 export async function prepareRepositories(options: RepositoryOptions, given: Tools, context: CommandContext) {
   const tools = { ...given, launcher: undefined };

@@ -8,7 +8,7 @@ import { backupSettings, type RepositoryOptions } from '../../spec/options.ts';
 import { changeBackupRecord, type BackupRecord } from '../backup-record.ts';
 import { toolsOf } from '../local-tools.ts';
 import { checkRepositories, forgetOldBackups, pruneRepositories } from './maintain.ts';
-import { openRepositories } from './repositories.ts';
+import { openRepositories, withKeyHint } from './repositories.ts';
 import { uploadBackup, type Upload } from './upload.ts';
 
 /** Less than a day, so that a daily backup does not miss every other check. */
@@ -46,7 +46,7 @@ export async function uploadAndMaintain(
   }: { controlPlane: ControlPlane; target: RepositoryOptions; record: BackupRecord; timeMs: number },
   context: CommandContext,
 ): Promise<void> {
-  const repositories = await openRepositories(target, toolsOf(controlPlane, context));
+  const repositories = await withKeyHint(await openRepositories(target, toolsOf(controlPlane, context)));
   const upload = { controlPlane, repositories, schedule: record.id, timeMs };
   const { id, failures } = await uploadBackup(archive, upload, context).catch((error: unknown) => {
     context.signal.throwIfAborted();

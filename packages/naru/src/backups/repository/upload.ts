@@ -76,6 +76,11 @@ async function saveGroup(
   });
 }
 
+const explain = (message: string): string =>
+  message.includes('unable to open config file')
+    ? `${message}; each machine with volumes must reach the repository`
+    : message;
+
 /** One claim's failure does not stop the others. @returns the saved volumes, and a line for each failure */
 async function saveVolumes(
   volumes: readonly PersistentVolume[],
@@ -100,7 +105,7 @@ async function saveVolumes(
     } catch (error) {
       context.signal.throwIfAborted();
       // A claim that was deleted meanwhile, such as a Job's, needs no backup.
-      if ((await withAnnotations(client, group)).length > 0) fail(group, messageOf(error));
+      if ((await withAnnotations(client, group)).length > 0) fail(group, explain(messageOf(error)));
     }
   return { saved, failures: Array.from(failures, ([message, claims]) => `${claims.join(', ')}: ${message}`) };
 }
