@@ -70,7 +70,11 @@ await t.test('naru up creates the repository, and says once that its password is
     `--backup-credentials=${credentials}`,
   );
   t.match(started, { code: 0, stderr: /nothing can be restored without it/u });
-  t.same(await listed(), []);
+  t.match(
+    await cluster.naru('backup', '--rotate'),
+    /is complete\nchecked and pruned the repository/u,
+    'without any volume',
+  );
   await apply(
     ...['log', 'table', 'photos'].map((name) => claim(name)),
     claim('cache', { 'naru.dev/backup': 'false' }),
@@ -92,7 +96,7 @@ await t.test('a backup pauses only the pods whose volumes change, and restic alo
   const output = await cluster.naru('backup', '--rotate');
   t.match(output, /^default\/log on node-1: .*, paused for \S+$/mu);
   t.match(output, /^default\/photos on node-1: 5 B, .* new$/mu);
-  t.match(output, /is complete\nchecked and pruned the repository/u);
+  t.match(output, /is complete\n$/u);
   t.notMatch(output, /default\/cache/u);
   firstId = /^backup (\w+)/mu.exec(output)?.[1] ?? '';
   const volume = await cluster.kubectl('get', 'pvc', 'photos', '-o=jsonpath={.spec.volumeName}');

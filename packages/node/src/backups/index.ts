@@ -4,6 +4,7 @@ export { watchChanges } from './volume-changes.ts';
 export {
   emptyStaging,
   installVolume,
+  requireWhole,
   setVolumeAside,
   volumeCalls,
   type Pass,

@@ -1,5 +1,7 @@
 /** Runs restic. The oldest supported version is Debian 12's, 0.14. */
+import { lstatSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { attempt } from '@naru/api/attempt';
 import { guardScript } from '../parent-guard.ts';
@@ -97,18 +99,21 @@ export interface SavedSnapshot {
   readonly bytes: number;
   /** Before compression. */
   readonly addedBytes: number;
+  /** A file that the snapshot lacks although it exists. */
+  readonly unread?: string | undefined;
 }
 
 /** The lines of `restic backup --json`. */
 interface Message {
   readonly message_type?: string;
+  readonly item?: string;
   readonly percent_done?: number;
   readonly snapshot_id?: string;
   readonly total_bytes_processed?: number;
   readonly data_added?: number;
 }
 
-/** Saves one entry of a directory. Files may vanish meanwhile, but any other unreadable file is a failure. @throws Error */
+/** Saves one entry of a directory, in which files may vanish meanwhile. @throws Error */
 export async function saveSnapshot(
   repository: Repository,
   { dir, name, host, tags }: { dir: string; name: string; host: string; tags: readonly string[] },
@@ -121,17 +126,18 @@ export async function saveSnapshot(
     else tools.onProgress?.(`${Math.floor(100 * (message.percent_done ?? 0))}%`);
   };
   const args = ['backup', '--json', '--one-file-system', `--host=${host}`, `--tag=${tags.join()}`, '--', name];
-  await runRestic(repository, args, { ...tools, cwd: dir, onLine }).catch((error: Error) => {
-    const { code, stderr } = error.cause as { readonly code?: unknown; readonly stderr?: string };
-    if (code !== INCOMPLETE) throw error;
-    const unread = stderr
-      ?.split('\n')
-      .find((each) => each.includes('"message_type":"error"') && !/"Err":2\b|no such file or directory/u.test(each));
-    if (unread === undefined) return;
-    const { item } = JSON.parse(unread) as { readonly item?: string };
-    throw new Error(`restic could not read ${item}`);
-  });
+  const unread = await runRestic(repository, args, { ...tools, cwd: dir, onLine }).then(
+    () => undefined,
+    (error: Error) => {
+      const { code, stderr = '' } = error.cause as { readonly code?: unknown; readonly stderr?: string };
+      if (code !== INCOMPLETE) throw error;
+      // restic 0.14 leaves most of its errors empty, so only the file itself can tell whether it has vanished.
+      const items = stderr.split('\n').flatMap((line) => attempt(() => (JSON.parse(line) as Message).item) ?? []);
+      const isGone = (item: string) => attempt(() => !lstatSync(resolve(dir, item), { throwIfNoEntry: false }));
+      return items.length === 0 ? name : items.find((item) => isGone(item) !== true);
+    },
+  );
   const { snapshot_id: id, total_bytes_processed: bytes = 0, data_added: addedBytes = 0 } = summary;
   if (id === undefined) throw new Error('restic saved no snapshot');
-  return { id: id.slice(0, 8), bytes, addedBytes };
+  return { id: id.slice(0, 8), bytes, addedBytes, unread };
 }

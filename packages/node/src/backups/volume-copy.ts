@@ -20,6 +20,12 @@ export interface Pass {
   readonly durationMs: number;
 }
 
+/** Only the last pass must have every file. @throws Error */
+export function requireWhole({ snapshots }: Pass): void {
+  const unread = snapshots.find((each) => each.unread !== undefined)?.unread;
+  if (unread !== undefined) throw new Error(`restic could not read ${unread}`);
+}
+
 export interface VolumeCalls {
   copy(request: {
     readonly repository: Repository;

@@ -25,6 +25,9 @@ const tools = { path, cacheDir: join(dir, 'cache'), signal: new AbortController(
 const calls = volumeCalls(async (volume) => await Promise.resolve(join(dir, volume)), tools);
 await runRestic(repository, ['init'], tools);
 
+/** Runs these steps instead of restic. */
+const wrapper = (steps: string): void =>
+  writeFileSync(join(dir, 'bin', 'restic'), `#!/bin/sh\nPATH=\${PATH#*:}\n${steps}\n`, { mode: 0o755 });
 const copy = async (name: string, isPaused = false) =>
   await calls.copy({ repository, volumes: [{ name, tags: ['test'] }], host: 'node', isPaused });
 async function restore({ snapshots: [snapshot] }: Awaited<ReturnType<typeof copy>>, volume: string): Promise<string> {
@@ -68,12 +71,22 @@ while True:
   t.teardown(() => void database.kill());
   await once(database.stdout, 'data');
   const write = (text: string): string => `printf ${text} > ${fifo}; cat ${fifo}.done`;
-  const wrapper = (steps: string): void =>
-    writeFileSync(join(dir, 'bin', 'restic'), `#!/bin/sh\nPATH=\${PATH#*:}\n${steps}\n`, { mode: 0o755 });
   wrapper(`${write('1')}; restic "$@"; ${write('2')}`);
   t.match(await copy('pvc-mapped'), { hasChanged: true });
   wrapper('exec restic "$@"');
   const last = await copy('pvc-mapped', true);
   t.notOk(last.hasChanged);
   t.equal(readFileSync(join(await restore(last, 'pvc-copy'), 'file'), 'utf8'), '2');
+});
+
+await t.test('a file that restic could not read counts only if it still exists', async (t) => {
+  mkdirSync(join(dir, 'pvc-busy'));
+  writeFileSync(join(dir, 'pvc-busy', 'unreadable'), '');
+  const unreadAfter = async (...names: readonly string[]): Promise<string | undefined> => {
+    const errors = names.map((name) => JSON.stringify({ message_type: 'error', error: {}, item: `pvc-busy/${name}` }));
+    wrapper(`restic "$@"; echo '${errors.join('\n')}' >&2; exit 3`);
+    return (await copy('pvc-busy')).snapshots[0]?.unread;
+  };
+  t.equal(await unreadAfter('renamed'), undefined);
+  t.equal(await unreadAfter('renamed', 'unreadable'), 'pvc-busy/unreadable');
 });

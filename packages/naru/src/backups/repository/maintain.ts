@@ -17,7 +17,12 @@ async function run({ repositories }: Upload, repository: Repository, args: reado
 /** @throws RefusedError if a repository is damaged */
 export async function checkRepositories(upload: Upload): Promise<void> {
   const { cluster, volumes } = upload.repositories;
-  for (const each of [cluster, volumes]) await run(upload, each, ['check', `--read-data-subset=${READ_BACK}`]);
+  for (const each of [cluster, volumes])
+    await run(upload, each, ['check', `--read-data-subset=${READ_BACK}`]).catch(async (error: Error) => {
+      // restic refuses to read from a repository that has no data yet.
+      if (!error.message.includes('having size 0')) throw error;
+      await run(upload, each, ['check']);
+    });
 }
 
 /** Complete and incomplete backups are counted apart, so that failures never displace a complete one. */

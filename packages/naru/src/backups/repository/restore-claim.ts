@@ -12,7 +12,7 @@ import {
 import { listAll, unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { poll } from '@naru/component/poll';
-import type { Tools } from '@naru/node/backups';
+import { requireWhole, type Tools } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
@@ -105,7 +105,9 @@ async function freshSnapshot(
   await using session = await NodeSession.open(client, home, tools);
   const volumes = [{ name: volume, tags: volumeTags(id, claim) }];
   const request = { repository: repositories.volumes, volumes, host: home, isPaused: false };
-  const { snapshots, hasChanged } = await callsOn(controlPlane, home, session, tools).copy(request);
+  const pass = await callsOn(controlPlane, home, session, tools).copy(request);
+  requireWhole(pass);
+  const { snapshots, hasChanged } = pass;
   if (hasChanged || snapshots[0] === undefined) throw new Error('its files changed during the copy');
   return snapshots[0];
 }

@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { backupAnnotations, isLocalVolume, persistentVolumes, type PersistentVolume } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
-import { saveSnapshot, type Pass } from '@naru/node/backups';
+import { requireWhole, saveSnapshot, type Pass } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { boundClaims } from '../../health/claims.ts';
@@ -61,14 +61,15 @@ async function saveGroup(
   const volumes = claims.map((claim) => ({ name: volumeNameOf(claim), tags: volumeTags(schedule, claim.name) }));
   const added = claims.map(() => 0);
   const hold = await VolumeHold.begin(session, claims);
-  const { snapshots, hasChanged } = await copyInPasses(hold, async (isPaused) => {
+  const last = await copyInPasses(hold, async (isPaused) => {
     const pass = await calls.copy({ repository: repositories.volumes, volumes, host: node, isPaused });
     for (const [i, { addedBytes }] of pass.snapshots.entries()) added[i] = (added[i] ?? 0) + addedBytes;
     return pass;
   });
-  const consistency = await hold.end(hasChanged);
+  const consistency = await hold.end(last.hasChanged);
+  requireWhole(last);
   return claims.map((claim, i) => {
-    const { id = '', bytes = 0 } = snapshots[i] ?? {};
+    const { id = '', bytes = 0 } = last.snapshots[i] ?? {};
     const facts = [formatBytes(bytes), `${formatBytes(added[i] ?? 0)} new`, ...describeConsistency(consistency)];
     context.print(`${claim.name} on ${node}: ${facts.join(', ')}`);
     const snapshot = { id, bytes, isConsistent: consistency.problem === undefined };
