@@ -84,7 +84,10 @@ await t.test('Run a server', async (t) => {
 
   /** Runs a script in a login session of the machine's administrator, in the directory that all machines share. */
   const type = async (script: string, machine = 'server'): Promise<string> => {
-    const adapted = script.replaceAll('192.168.1.10', server).replaceAll('192.168.1.11', worker);
+    const adapted = script
+      .replaceAll('192.168.1.10', server)
+      .replaceAll('192.168.1.11', worker)
+      .replaceAll('s3:https://s3.example.com/my-bucket', '/mnt/data/repository');
     const session = [
       '--quiet',
       '--wait',
@@ -294,7 +297,7 @@ await t.test('Run a server', async (t) => {
     },
   );
 
-  await t.test('a backup names the claim whose data is on the worker', async (t) => {
+  await t.test('a backup has the claim whose data is on the worker', async (t) => {
     const metadata = { name: 'orders' };
     const container = {
       name: 'db',
@@ -318,11 +321,7 @@ await t.test('Run a server', async (t) => {
       },
     );
     await eventually(async () => await type(`kubectl exec orders -- sh -c 'echo 42 > /data/count'`), patient);
-    const [{ script }] = await stepsOf(PAGE, 'Back up');
-    t.match(
-      await type(`exec 2>&1\n${script}`),
-      /lacks the data of these claims:\n {2}default\/orders \(on worker\)\n\S/u,
-    );
+    t.match(await type('sudo naru backup --rotate'), /^default\/orders on worker: 3 B, /mu);
   });
 
   await t.test('an internal Gateway answers the pods of both machines, and refuses another machine', async (t) => {
@@ -354,7 +353,10 @@ await t.test('Run a server', async (t) => {
     await setUp('spare');
     await type('sudo apt install ./naru_*.deb', 'spare');
     await removeTree(join(disk, 'naru-volumes'));
-    t.match(await follow('Restore on a new server', 'spare'), /restored the volume/u);
+    await type((await stepsOf(PAGE, 'Back up'))[0].script, 'spare');
+    const restored = await follow('Restore on a new server', 'spare');
+    t.match(restored, /^restored default\/site on server/mu);
+    t.notMatch(restored, /counts as lost/u, 'the worker answers, and keeps its volume');
     await type('sudo naru load busybox.tar', 'spare');
     await follow('Install kubectl', 'spare');
     await machines.shutDown('spare');

@@ -6,7 +6,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { shellWord } from '@naru/component';
 import { until } from '@naru/component/poll';
 import { runProgram } from '@naru/node';
@@ -85,7 +85,9 @@ export interface Pause {
 export function pauseProcesses(pods: readonly PodProcesses[], script: string, limitMs: number): Pause {
   let commands = '';
   writeFileSync(script, '');
-  const guard = spawn('/bin/sh', ['-c', GUARD, 'naru', String(limitMs / 1000), script], {
+  // Its command line does not mention naru, so that `pkill -f naru` spares it.
+  const guard = spawn('/bin/sh', ['-c', GUARD, 'resume', String(limitMs / 1000), `./${basename(script)}`], {
+    cwd: dirname(script),
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });
