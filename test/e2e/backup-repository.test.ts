@@ -178,7 +178,11 @@ await t.test('an empty data directory gets the newest complete backup, whose vol
   const wrong = join(outside, 'wrong');
   writeFileSync(wrong, 'RESTIC_PASSWORD=battery-staple');
   await t.rejects(copy.naru('restore', `--from=${repository}`, `--backup-credentials=${wrong}`), /wrong password/u);
-  t.match(await copy.naruResult('restore', ...source), { code: 0, stderr: /is newer, but lacks some volumes/u });
+  await t.rejects(copy.naru('restore', ...source, '--lost-nodes=node-1'), /not one of the other nodes/u);
+  t.match(await copy.naruResult('restore', ...source, '--lost-nodes='), {
+    code: 0,
+    stderr: /is newer, but lacks some volumes/u,
+  });
   const [log, table] = [await sizeIn('log', copy), await sizeIn('table', copy)];
   t.ok(table > 0 && [0, 1].includes(log - table), `the log has ${log} entries, and the table ${table}`);
   t.equal(await sizeIn('photos', copy), 'second and third'.length);

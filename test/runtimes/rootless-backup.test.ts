@@ -69,7 +69,8 @@ await t.test('the schedule and the user both take consistent backups', async (t)
   ];
   const withRepository = async (location: string): Promise<string> =>
     await naru('up', ...flags, `--backup-to=${location}`, '--backup-credentials=credentials', '--backup-interval=20s');
-  await t.rejects(withRepository('rest:http://localhost:8000/'), { stderr: /cannot reach localhost/u });
+  await t.rejects(withRepository('rest:http://localhost:8000/'), { code: 2, stderr: /cannot reach localhost/u });
+  await t.rejects(withRepository('sftp:nas:naru'), { code: 2, stderr: /cannot use SFTP/u });
   await withRepository('repository');
   t.equal(await runWriter(), '999:998 700\n1\n');
   const paused = /default\/data on node-1: .* new, paused for \S+$/mu;

@@ -84,6 +84,8 @@ await t.test('with a repository, only a complete backup there counts', (t) => {
 
 await t.test('claims that share a pod, even through another claim, are copied together', async (t) => {
   const pod = (names: string, phase = 'Running'): Pod => ({
+    apiVersion: 'v1',
+    kind: 'Pod',
     metadata: { namespace: 'n' },
     spec: {
       nodeName: 'node',

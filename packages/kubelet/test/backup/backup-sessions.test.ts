@@ -23,7 +23,7 @@ function podOf(name: string, annotations = {}, { claimName = 'data', readOnly = 
       containers: [{ name: 'main', volumeMounts: [{ name: 'v', mountPath: '/v', readOnly }] }],
       volumes: [{ name: 'v', persistentVolumeClaim: { claimName } }],
     },
-  } as Stored<Pod>;
+  };
 }
 
 /** Each container is a shell with a child that has left its session, as PostgreSQL's do. A hook fails if it is named `false`. */

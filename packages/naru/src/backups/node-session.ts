@@ -18,12 +18,11 @@ export class NodeSession implements AsyncDisposable {
   readonly #node: string;
   readonly #tools: Pick<Tools, 'signal' | 'onProgress'>;
   readonly #id = randomUUID();
-  readonly #pings: NodeJS.Timeout;
+  #pings: NodeJS.Timeout | undefined;
   #calls = 0;
 
   private constructor(client: Client, node: string, tools: Pick<Tools, 'signal' | 'onProgress'>) {
     [this.#client, this.#node, this.#tools] = [client, node, tools];
-    this.#pings = setInterval(() => void this.#notify('ping'), PING_MS);
   }
 
   /** @throws Error if the node is gone or down */
@@ -32,7 +31,10 @@ export class NodeSession implements AsyncDisposable {
     if (node === undefined) throw new Error(`node ${name} does not exist`);
     // A restored copy of the cluster can reach the original's kubelets, but they do not report to it.
     if (findCondition(node.status?.conditions, 'Ready')?.status === 'Unknown') throw new Error(`node ${name} is down`);
-    return new NodeSession(client, name, tools);
+    const session = new NodeSession(client, name, tools);
+    await session.call('ping', {});
+    session.#pings = setInterval(() => void session.#notify('ping'), PING_MS);
+    return session;
   }
 
   async call<M extends Method>(
@@ -60,7 +62,7 @@ export class NodeSession implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     clearInterval(this.#pings);
-    if (this.#calls > 0) await this.#notify('close');
+    await this.#notify('close');
   }
 
   /** If this fails, the session ends by itself. */

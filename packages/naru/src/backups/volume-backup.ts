@@ -7,6 +7,7 @@ import { mkdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { localVolumeDirectories } from '@naru/api';
+import type { Client } from '@naru/client';
 import { UsageError } from '@naru/component';
 import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { BULK_TIMEOUT_MS, ProgramError, runProgram, streamProgram } from '@naru/node';
@@ -21,7 +22,15 @@ import { createDiskVolumes, diskVolumesOf, volumesIn } from '../state/volume-dir
 import { readVolumes, type ArchivedVolume } from './backup-archive.ts';
 import { localNodesOf, toolsOf } from './local-tools.ts';
 import { NodeSession } from './node-session.ts';
-import { CHANGED, describeConsistency, groupByPods, VolumeHold, volumeNameOf, withAnnotations } from './volume-hold.ts';
+import {
+  CHANGED,
+  describeConsistency,
+  groupByPods,
+  VolumeHold,
+  volumeNameOf,
+  withAnnotations,
+  type AnnotatedClaim,
+} from './volume-hold.ts';
 
 const DISK = 'disk';
 /** ACLs travel as extended attributes, which have numeric IDs. `--acls` would store user names, even with `--numeric-owner`. */
@@ -104,40 +113,42 @@ async function* packGroup(
     context.remark(`${consistency.problem === undefined ? '' : 'warning: '}${paths.join(', ')}: ${facts}`);
 }
 
+/** Undefined if the kubelet is down. Changes to the files are then still noticed. */
+async function holdPods(
+  client: Client,
+  group: readonly AnnotatedClaim[],
+  tools: Tools,
+  sessions: AsyncDisposableStack,
+): Promise<VolumeHold | undefined> {
+  const session = sessions.use(await NodeSession.open(client, group[0]?.node ?? '', tools).catch(() => undefined));
+  return await (session &&
+    VolumeHold.begin(session, group).catch((cause: Error) => {
+      throw new RefusedError(`${group.map(({ name }) => name).join(', ')}: ${cause.message}`, { cause });
+    }));
+}
+
 /** Reads the volumes, and holds their pods meanwhile. The data of each can be read only until the next is requested. */
 export async function* packVolumes(
   found: readonly FoundVolume[],
-  {
-    controlPlane,
-    contents,
-  }: { readonly controlPlane: ControlPlane; readonly contents: Pick<SnapshotContents, 'volumes'> },
+  { controlPlane, contents }: { controlPlane: ControlPlane; contents: Pick<SnapshotContents, 'volumes'> },
   context: CommandContext,
 ): AsyncGenerator<ArchivedVolume> {
+  const { options, server } = controlPlane;
   const tools = toolsOf(controlPlane, context);
   const left = Map.groupBy(found, ({ name }) => basename(name));
   const local = localNodesOf(controlPlane);
   const claims = boundClaims(contents.volumes).filter(
     (each) => left.has(volumeNameOf(each)) && local.has(each.node ?? ''),
   );
-  if (claims.length > 0) {
-    await using client = await adminClient(controlPlane.options.dataDir, controlPlane.server).catch(() => undefined);
-    // A stopped cluster has no API, and no pods to hold. In any other case, changes to the files are still noticed.
-    const groups = await Promise.try(
-      async () => client && (await groupByPods(client, await withAnnotations(client, claims))),
-    ).catch(() => undefined);
-    for (const group of groups ?? []) {
-      await using session =
-        client && (await NodeSession.open(client, group[0]?.node ?? '', tools).catch(() => undefined));
-      const hold = await (session &&
-        VolumeHold.begin(session, group).catch((cause: Error) => {
-          throw new RefusedError(`${group.map(({ name }) => name).join(', ')}: ${cause.message}`, { cause });
-        }));
-      yield* packGroup(
-        group.flatMap((each) => left.get(volumeNameOf(each)) ?? []),
-        hold,
-        tools,
-        context,
-      );
+  await using client =
+    claims.length === 0 ? undefined : await adminClient(options.dataDir, server).catch(() => undefined);
+  if (client !== undefined) {
+    const findGroups = async () => await groupByPods(client, await withAnnotations(client, claims));
+    // A stopped cluster has no API, and no pods to hold.
+    for (const group of await findGroups().catch(() => [])) {
+      await using sessions = new AsyncDisposableStack();
+      const volumes = group.flatMap((each) => left.get(volumeNameOf(each)) ?? []);
+      yield* packGroup(volumes, await holdPods(client, group, tools, sessions), tools, context);
       for (const each of group) left.delete(volumeNameOf(each));
     }
   }

@@ -33,7 +33,7 @@ export function parseAt(at: string | undefined): string | undefined {
 
 /** A location without one of restic's prefixes is a directory. @throws UsageError, without quoting a password */
 function parseLocation(flag: string, location: string, cwd: string): string {
-  if (/\/\/[^/@:]*:[^@]*@/u.test(location))
+  if (/^[^/]*\/\/[^/@:]*:[^@]*@/u.test(location))
     throw new UsageError(
       `--${flag} must not contain a password; put RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD into the file of --backup-credentials`,
     );

@@ -75,8 +75,8 @@ async function run(repository: Repository, args: readonly string[], options: Run
     RESTIC_REPOSITORY: locationOf(repository),
     RESTIC_PROGRESS_FPS: '1',
   };
-  // The end of stdin stops restic, so it does not outlive this process.
-  const script = `exec 3<&0 </dev/null; ${guardScript('terminate')}`;
+  // The end of stdin stops restic, so it does not outlive this process. If memory runs out, it is killed before any pod.
+  const script = `exec 3<&0 </dev/null; echo 1000 2>/dev/null >/proc/self/oom_score_adj; ${guardScript('terminate')}`;
   const words = ['-c', script, 'naru', ...launcher, 'restic', ...args];
   return await runProgram('/bin/sh', words, { timeoutMs: TIMEOUT_MS, ...options, env, input: new PassThrough() }).catch(
     (cause: ProgramError) => {

@@ -73,24 +73,21 @@ export async function withKeyHint({ volumes, ...rest }: Repositories): Promise<R
 export async function prepareRepositories(options: RepositoryOptions, given: Tools, context: CommandContext) {
   const tools = { ...given, launcher: undefined };
   const cluster = await withCredentials(options, tools);
-  const opens = async (repository: Repository): Promise<boolean> =>
+  const failureOf = async (repository: Repository): Promise<Error | undefined> =>
     await ask(repository, ['cat', '--no-lock', 'config'], tools).then(
-      () => true,
-      () => false,
-    );
-  /** If `init` fails too, the repository exists or is out of reach, and `cat` tells which. */
-  const ensure = async (repository: Repository): Promise<void> => {
-    const failure = await ask(repository, ['cat', '--no-lock', 'config'], tools).then(
       () => undefined,
       (error: Error) => error,
     );
+  /** `init` never overwrites a repository. */
+  const ensure = async (repository: Repository): Promise<void> => {
+    const failure = await failureOf(repository);
     if (failure === undefined) return;
     if (/wrong password|did not finish/u.test(failure.message)) throw failure;
     await ask(repository, ['init'], tools);
   };
   await ensure(cluster);
   const volumes = await volumesOf(cluster, tools);
-  if (!(await opens(volumes))) {
+  if ((await failureOf(volumes)) !== undefined) {
     const asUser = { ...cluster, location: volumes.location };
     await ensure(asUser);
     await withTemporaryFile(context, async (file) => {

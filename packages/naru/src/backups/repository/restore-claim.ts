@@ -129,7 +129,6 @@ async function replaceVolume(work: Work, context: CommandContext): Promise<void>
   const { node = home } = work;
   if (isMove && node === home) return print(`${claim} is already on ${node}`);
   await using session = await NodeSession.open(client, node, tools);
-  await session.call('ping', {});
   const snapshot = saved ?? (await freshSnapshot(work, { volume, home }, context));
   await callsOn(controlPlane, node, session, tools).stage({ repository: repositories.volumes, volume, snapshot });
   await refuseWhileUsed(work);

@@ -20,6 +20,8 @@ function problems({ dataDir, listen, etcd, backups }: ClusterOptions): readonly 
     listen && '--listen with --runtime containerd requires root; without root, ports are served on 127.0.0.1 only',
     /^(?!\/).*[/@:](?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/]|$)/u.test(backups?.repository ?? '') &&
       '--backup-to: without root, a cluster with --runtime containerd cannot reach localhost; use another address of this host',
+    backups?.repository?.startsWith('sftp:') === true &&
+      "--backup-to: without root, a cluster with --runtime containerd cannot use SFTP, because ssh would look for root's keys",
     local &&
       `--etcd-servers: without root, a cluster with --runtime containerd cannot reach ${local}; use another address of this host`,
   ];

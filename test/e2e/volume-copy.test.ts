@@ -12,10 +12,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { installVolume, runRestic, volumeCalls } from '@naru/node/backups';
 import { runProgram } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { ensurePython, ensureRestic } from '../../../../scripts/programs.ts';
-import { installVolume, runRestic, volumeCalls } from '../../src/backups/index.ts';
+import { ensurePython, ensureRestic } from '../../scripts/programs.ts';
 
 await ensureRestic();
 const dir = t.testdir({ bin: {} });
