@@ -61,6 +61,7 @@ export * from './patch/patch-types.ts';
 export * from './patch/strategic-merge-patch.ts';
 export * from './pod-containers.ts';
 export * from './naru/node-abilities.ts';
+export type * from './naru/local-volume-report.ts';
 export * from './naru/node-group.ts';
 export { setPodLevelDefaults, setPodSpecDefaults, setVolumeSourceDefaults } from './pod-defaults.ts';
 export * from './pod-phase.ts';

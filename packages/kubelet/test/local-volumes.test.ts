@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
   cpSync,
@@ -16,6 +17,7 @@ import t from '@naru/testkit/tap';
 import { LOCAL_PROVISIONER, volumeAnnotations, type PersistentVolume } from '@naru/api';
 import { systemClock } from '@naru/component';
 import { VolumeAccess } from '../src/volume/access/volume-access.ts';
+import { DiskUsageScanner } from '../src/node/disk-usage.ts';
 import { LocalVolumes } from '../src/volume/local-volumes.ts';
 import { hollowLocalVolumes } from '../src/runtime/hollow/hollow-parts.ts';
 
@@ -50,6 +52,25 @@ await t.test('volumes are created and deleted by name', async (t) => {
   await local.delete('a');
   t.notOk(existsSync(path));
   t.notOk(existsSync(await hollowLocalVolumes(scratch).create('b')));
+});
+
+await t.test('the report has the state of each disk, and on request the size of each volume', async (t) => {
+  const [rootDir, disk] = [join(scratch, 'reported'), join(scratch, 'reported-disk')];
+  const scanner = new DiskUsageScanner({ clock: systemClock, signal: new AbortController().signal, waitMs: 600_000 });
+  const access = new VolumeAccess({ rootDir, clock: systemClock });
+  const local = new LocalVolumes({
+    rootDir,
+    localVolumeDir: disk,
+    access,
+    measure: async (dirs) => await scanner.measure(dirs),
+  });
+  const dir = join(disk, 'naru-volumes');
+  t.strictSame(await local.report({ withSizes: false }), { disks: [{ dir, space: 'missing' }], sizes: {} });
+  mkdirSync(dir, { recursive: true });
+  writeFileSync(join(await local.create('a'), 'data'), randomBytes(2 ** 20), { flush: true });
+  const { disks, sizes } = await local.report({ withSizes: true });
+  t.match(disks, [{ dir, space: { usedBytes: Number, availableBytes: Number } }]);
+  t.ok((sizes['a'] ?? 0) >= 2 ** 20, JSON.stringify(sizes));
 });
 
 await t.test('a copied root directory uses and deletes only its own volumes', async (t) => {

@@ -61,11 +61,21 @@ async function du(
 export class DiskUsageScanner {
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
+  readonly #waitMs: number;
   #results: ReadonlyMap<string, DiskUse> = new Map();
   #scan: Promise<void> | undefined;
   #nextScanAt = 0;
 
-  constructor({ clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal }) {
+  constructor({
+    clock,
+    signal,
+    waitMs = WAIT_MS,
+  }: {
+    readonly clock: Clock;
+    readonly signal: AbortSignal;
+    readonly waitMs?: number;
+  }) {
+    this.#waitMs = waitMs;
     this.#clock = clock;
     this.#signal = signal;
   }
@@ -79,7 +89,7 @@ export class DiskUsageScanner {
         this.#scan = undefined;
         this.#nextScanAt = clock.monotonic() + REST_FACTOR * (clock.monotonic() - startedAt);
       });
-    await waitAtMost(clock, WAIT_MS, this.#scan);
+    await waitAtMost(clock, this.#waitMs, this.#scan);
     return this.#results;
   }
 

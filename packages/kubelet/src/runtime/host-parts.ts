@@ -10,6 +10,7 @@ import { LogLinks } from '../log/log-links.ts';
 import { LogManager, type LogRotationPolicy } from '../log/log-manager.ts';
 import { logDirectories, podLogDir, type LogLocation } from '../log/log-path.ts';
 import { DetailsReader } from '../node/details-reader.ts';
+import { DiskUsageScanner } from '../node/disk-usage.ts';
 import { observeMachine, readMachine } from '../node/machine.ts';
 import { readStorageUsage } from '../node/storage-usage.ts';
 import { measuredUsage } from '../node/usage-reader.ts';
@@ -54,6 +55,9 @@ interface HostRuntime {
   readonly createSetup: (shared: { readonly inputs: ContainerInputs; readonly objects: ObjectCache }) => PodSetup;
 }
 
+/** `naru status` waits this long for the volumes' sizes, and then shows those of the previous scan. */
+const VOLUME_SCAN_WAIT_MS = 500;
+
 export interface HostPartsOptions extends LogLocation, SharedHostOptions, NodeIPs {
   readonly nodeName: string;
   /** The value of PATH. */
@@ -95,7 +99,8 @@ export function createHostParts(
   });
   const csiNode = new CsiNodeRecord({ client, nodeName, clock, logger });
   const drivers = new CsiDrivers(csiNode);
-  const localVolumes = new LocalVolumes({ ...options, access });
+  const scanner = new DiskUsageScanner({ clock, signal, waitMs: VOLUME_SCAN_WAIT_MS });
+  const localVolumes = new LocalVolumes({ ...options, access, measure: async (dirs) => await scanner.measure(dirs) });
   const volumes = new VolumeManager({
     access,
     rootDir,

@@ -26,7 +26,7 @@ export interface RuntimeParts extends AsyncDisposable {
   readonly machine: () => Machine;
   readonly pods: PodParts;
   readonly volumes: Pick<VolumeManager, 'inUse' | 'states' | 'claimUsage'>;
-  readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
+  readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete' | 'report'>;
   readonly usage: UsageSource;
   /** Network, file system and process statistics. Absent if pods use none of the machine's resources. */
   readonly details?: Pick<DetailsReader, 'read'>;

@@ -1,10 +1,10 @@
-/** A naru extension: the endpoints through which the local volume provisioner creates and deletes volumes. */
+/** A naru extension: the endpoints through which the local volume provisioner creates and deletes volumes, and `naru status` checks them. */
 import type { IncomingMessage } from 'node:http';
 import { isDns1123Subdomain } from '@naru/api';
 import type { FastifyInstance } from 'fastify';
 import type { LocalVolumes } from '../volume/local-volumes.ts';
 
-export type ServedVolumes = Pick<LocalVolumes, 'create' | 'delete'>;
+export type ServedVolumes = Pick<LocalVolumes, 'create' | 'delete' | 'report'>;
 
 export function serveLocalVolumes(app: FastifyInstance, volumesOf: (request: IncomingMessage) => ServedVolumes): void {
   type Run = (volumes: ServedVolumes, name: string) => Promise<object>;
@@ -22,6 +22,10 @@ export function serveLocalVolumes(app: FastifyInstance, volumesOf: (request: Inc
       },
     });
   };
+  app.get<{ Querystring: { sizes?: string } }>(
+    '/localVolumes',
+    async ({ raw, query }) => await volumesOf(raw).report({ withSizes: query.sizes !== undefined }),
+  );
   serve('PUT', async (volumes, name) => ({ path: await volumes.create(name) }));
   serve('DELETE', async (volumes, name) => {
     await volumes.delete(name);

@@ -1,6 +1,15 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { LOCAL_PROVISIONER, localVolumeDirectories, volumeAnnotations, type PersistentVolume } from '@naru/api';
+import {
+  LOCAL_PROVISIONER,
+  localVolumeDirectories,
+  volumeAnnotations,
+  type Disk,
+  type LocalVolumeReport,
+  type PersistentVolume,
+} from '@naru/api';
+import { VolumeStuckError } from '../errors.ts';
+import { unlessSlow } from './access/call-queues.ts';
 import type { VolumeAccess } from './access/volume-access.ts';
 
 interface LocalVolumesOptions {
@@ -8,6 +17,8 @@ interface LocalVolumesOptions {
   /** `--local-volume-dir`. */
   readonly localVolumeDir?: string | undefined;
   readonly access: VolumeAccess;
+  /** Measures directories. The result may lack some, or be that of an earlier call. */
+  readonly measure?: (dirs: readonly string[]) => Promise<ReadonlyMap<string, { readonly usedBytes: number }>>;
 }
 
 /**
@@ -18,11 +29,13 @@ export class LocalVolumes {
   readonly #own: string;
   readonly #onDisk: string | undefined;
   readonly #access: VolumeAccess;
+  readonly #measure: LocalVolumesOptions['measure'];
 
-  constructor({ rootDir, localVolumeDir, access }: LocalVolumesOptions) {
+  constructor({ rootDir, localVolumeDir, access, measure }: LocalVolumesOptions) {
     this.#own = join(rootDir, localVolumeDirectories.inRootDir);
     this.#onDisk = localVolumeDir && join(localVolumeDir, localVolumeDirectories.onDisk);
     this.#access = access;
+    this.#measure = measure;
   }
 
   /** Creates an empty volume, unless it exists. Returns its path. */
@@ -49,6 +62,33 @@ export class LocalVolumes {
   async delete(name: string): Promise<void> {
     const path = await this.reach(name);
     await this.#access.call({ volume: path }, 'removeTree', path);
+  }
+
+  /** The state of the volumes' disks and, on request, the size of each volume. */
+  async report({ withSizes }: { readonly withSizes: boolean }): Promise<LocalVolumeReport> {
+    const dirs = [...(existsSync(this.#own) ? [this.#own] : []), ...(this.#onDisk ? [this.#onDisk] : [])];
+    const disks = await Promise.all(dirs.map(async (dir) => ({ dir, space: await this.#spaceOf(dir) })));
+    if (!withSizes) return { disks, sizes: {} };
+    const paths: string[] = [];
+    for (const { dir } of disks.filter(({ space }) => typeof space === 'object')) {
+      const { found } = await this.#access.call({ volume: dir }, 'listDirectory', dir);
+      for (const name of found) if (this.#locate(name) === join(dir, name)) paths.push(join(dir, name));
+    }
+    const sizes = Array.from(
+      (await this.#measure?.(paths)) ?? [],
+      ([path, use]) => [basename(path), use.usedBytes] as const,
+    );
+    return { disks, sizes: Object.fromEntries(sizes) };
+  }
+
+  async #spaceOf(dir: string): Promise<Disk['space']> {
+    const space = await unlessSlow<Disk['space']>(async (options) => {
+      const found = await this.#access
+        .call({ ...options, volume: dir }, 'measureVolume', dir)
+        .catch((error: unknown) => (error instanceof VolumeStuckError ? ('unresponsive' as const) : undefined));
+      return found ?? 'missing';
+    });
+    return space ?? 'unresponsive';
   }
 
   #locate(name: string): string {

@@ -79,6 +79,7 @@ export function hollowLocalVolumes(rootDir: string): RuntimeParts['localVolumes'
   return {
     create: async (name) => await Promise.resolve(posix.join(rootDir, localVolumeDirectories.inRootDir, name)),
     delete: async () => {},
+    report: async () => await Promise.resolve({ disks: [], sizes: {} }),
   };
 }
 
