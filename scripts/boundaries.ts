@@ -188,6 +188,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/component/self-signed-certificate',
   '@naru/component/stream-dispatcher',
   '@naru/component/web-socket',
+  '@naru/dashboard/pod-progress',
   '@naru/embedded/activity',
   '@naru/embedded/cluster-defaults',
   '@naru/embedded/compact-messages',

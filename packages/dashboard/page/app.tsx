@@ -13,9 +13,10 @@ import { en } from './messages-en.ts';
 import { ko } from './messages-ko.ts';
 import { PodView } from './pod-view.tsx';
 import { StateBadge, type State } from './state-badge.tsx';
+import { ProblemCount, StatusView } from './status-view.tsx';
 import { WorkloadsView } from './workloads-view.tsx';
 
-const views = ['cluster', 'failover', 'pod', 'workloads'] as const;
+const views = ['cluster', 'failover', 'pod', 'workloads', 'status'] as const;
 type View = (typeof views)[number];
 
 const connectionStates = {
@@ -93,6 +94,7 @@ function CommandBar({ outcome, onClose }: { readonly outcome: Outcome; readonly 
 
 function CurrentView({ view, uid, cluster }: ReturnType<typeof useRoute> & { readonly cluster: Cluster }): JSX.Element {
   if (view === 'failover') return <FailoverView cluster={cluster} />;
+  if (view === 'status') return <StatusView cluster={cluster} />;
   if (view === 'pod') return <PodView cluster={cluster} uid={uid} />;
   return view === 'workloads' ? <WorkloadsView cluster={cluster} /> : <ClusterView cluster={cluster} />;
 }
@@ -143,6 +145,7 @@ export function App(): JSX.Element {
           {views.map((each) => (
             <a key={each} href={`#/${each}`} aria-current={each === route.view ? 'page' : 'false'}>
               {t.views[each]}
+              {each === 'status' && cluster !== undefined && <ProblemCount cluster={cluster} />}
             </a>
           ))}
         </nav>

@@ -40,7 +40,7 @@ export const en = {
   language: 'en',
   otherLanguage: '한국어',
   toggleTheme: 'Switch between light and dark',
-  views: { cluster: 'Cluster', failover: 'Failover', pod: "A pod's life", workloads: 'Workloads' },
+  views: { cluster: 'Cluster', failover: 'Failover', pod: "A pod's life", workloads: 'Workloads', status: 'Status' },
   navigation: 'Views',
   connection: { connecting: 'Connecting', live: 'Live', lost: 'Disconnected', refused: 'No access' },
   unauthorized: 'This page needs the token of the running cluster. Open the URL that this command prints:',
@@ -48,6 +48,10 @@ export const en = {
   disconnected: (time: string) => `The dashboard's server is not responding. Everything shown is from ${time}.`,
   stale: (time: string) =>
     `The API cannot confirm changes. Nodes, pods and Leases are as of ${time}; the store and the processes are live.`,
+  statusHint: 'The findings of naru status, checked every 10 seconds',
+  findingLevels: { fault: 'Fault', warning: 'Warning' },
+  checking: 'Checking…',
+  noProblems: 'No faults or warnings.',
   memoryBudget: 'Memory budget',
   memoryWarnings: {
     nearlyFull: "The cluster's objects nearly fill its memory budget. Delete objects, or add memory and restart it.",

@@ -29,7 +29,7 @@ export const ko: Messages = {
   language: 'ko',
   otherLanguage: 'English',
   toggleTheme: '밝은 테마와 어두운 테마 전환',
-  views: { cluster: '클러스터', failover: '장애 조치', pod: '파드의 생애', workloads: '워크로드' },
+  views: { cluster: '클러스터', failover: '장애 조치', pod: '파드의 생애', workloads: '워크로드', status: '상태' },
   navigation: '화면',
   connection: { connecting: '연결 중', live: '실시간', lost: '연결 끊김', refused: '접근 불가' },
   unauthorized: '실행 중인 클러스터의 토큰이 필요합니다. 다음 명령이 출력하는 URL을 여세요.',
@@ -37,6 +37,10 @@ export const ko: Messages = {
   disconnected: (time) => `대시보드 서버가 응답하지 않습니다. 화면의 모든 내용은 ${time} 기준입니다.`,
   stale: (time) =>
     `API에서 변경 사항을 확인할 수 없습니다. 노드, 파드, Lease는 ${time} 기준이고 저장소와 프로세스는 실시간입니다.`,
+  statusHint: '10초마다 확인하는 naru status의 점검 결과',
+  findingLevels: { fault: '장애', warning: '경고' },
+  checking: '확인 중…',
+  noProblems: '장애나 경고가 없습니다.',
   memoryBudget: '메모리 예산',
   memoryWarnings: {
     nearlyFull:

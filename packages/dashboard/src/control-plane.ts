@@ -1,5 +1,5 @@
 /** The dashboard's interface to the process that hosts it. */
-import type { Durability, Interval, MemoryUse, ProcessAction, ProcessView } from './protocol.ts';
+import type { Durability, FindingView, Interval, MemoryUse, ProcessAction, ProcessView } from './protocol.ts';
 
 /** One status poll of a store member. */
 export interface MemberSample {
@@ -38,6 +38,8 @@ export interface ControlPlane {
   processes(): Promise<readonly ProcessView[]>;
   /** Undefined if the cluster has no memory budget, or no API server answers. */
   memoryUse(): Promise<MemoryUse | undefined>;
+  /** What `naru status` says below its table. */
+  readonly findings: () => Promise<readonly FindingView[]>;
   /** Absent if another program, such as a container engine, manages the processes. */
   readonly control?: (action: ProcessAction, name: string) => Promise<void>;
 }

@@ -87,6 +87,14 @@ export interface ControlPlaneView {
   readonly usage: Readonly<Record<string, Amounts>>;
   /** Undefined if the cluster has no memory budget. */
   readonly memoryUse: MemoryUse | undefined;
+  /** Undefined until the first check has finished. */
+  readonly findings: readonly FindingView[] | undefined;
+}
+
+/** An item of `naru status`. */
+export interface FindingView {
+  readonly level: 'fault' | 'warning' | 'note';
+  readonly text: string;
 }
 
 /** How much of the memory budget the cluster's objects use. */

@@ -14,6 +14,7 @@ import type { ControlPlaneView, Incident, ObjectDetails, PodLife, ProcessView, S
 const UPDATE_INTERVAL_MS = 200;
 const PROCESS_POLL_MS = 250;
 const USAGE_POLL_MS = 5_000;
+const FINDINGS_POLL_MS = 10_000;
 /** Objects are reported as stale after this long without a working watch and an acknowledged write. */
 const STALE_AFTER_MS = 2_000;
 const EVENTS_SHOWN_MAX = 50;
@@ -57,6 +58,7 @@ export class Recording implements AsyncDisposable {
   #processes: readonly ProcessView[] = [];
   #usage: ControlPlaneView['usage'] = {};
   #memoryUse: ControlPlaneView['memoryUse'];
+  #findings: ControlPlaneView['findings'];
   /** When the objects were last known to be current. */
   #currentMs: number;
   #sentMs = 0;
@@ -93,6 +95,9 @@ export class Recording implements AsyncDisposable {
       }),
       this.#repeat(USAGE_POLL_MS, async () => {
         this.#memoryUse = await controlPlane.memoryUse();
+      }),
+      this.#repeat(FINDINGS_POLL_MS, async () => {
+        this.#findings = (await controlPlane.findings()).map(({ level, text }) => ({ level, text }));
       }),
     ];
   }
@@ -223,6 +228,7 @@ export class Recording implements AsyncDisposable {
       leases: this.#watcher.leases,
       usage: this.#usage,
       memoryUse: this.#memoryUse,
+      findings: this.#findings,
     };
   }
 }

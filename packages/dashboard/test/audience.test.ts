@@ -19,6 +19,7 @@ await t.test(
         recordings++;
         return { [Symbol.dispose]: () => recordings-- };
       },
+      findings: async () => await Promise.resolve([]),
       memoryUse: async () => await Promise.resolve(undefined),
       processes: async () => await Promise.resolve([]),
     };

@@ -29,6 +29,7 @@ async function startServer(t: Test, control?: ControlPlane['control']) {
     },
     processes: async () =>
       await Promise.resolve([{ name: 'kv-1', role: 'kv', state: 'running', commands: { kill: 'KILL kv-1' } }]),
+    findings: async () => await Promise.resolve([]),
     memoryUse: async () => await Promise.resolve(undefined),
     ...(control === undefined ? {} : { control }),
   };

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from '@naru/testkit/tap';
-import { describeUnreadyServers } from '../src/places/operations/api-state.ts';
+import { describeUnreadyServers } from '../src/supervisor/status/api-state.ts';
 import { describeCluster } from '../src/machine/describe-machine.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { portOffsets } from '../src/spec/ports.ts';

@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
-import { storeAdvice } from '../src/places/operations/store-state.ts';
+import { storeAdvice } from '../src/supervisor/status/store-state.ts';
 import type { CommandContext } from '../src/base/terminal.ts';
 import { describeCluster } from '../src/machine/describe-machine.ts';
 import { defaultOptions } from '../src/spec/options.ts';

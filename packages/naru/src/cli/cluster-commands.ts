@@ -2,6 +2,7 @@
 import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { formatFlags, valueOf } from '../base/command-line.ts';
 import type { CommandContext } from '../base/terminal.ts';
+import { readNotifyUrl } from '../health/webhook.ts';
 import { START_TIMEOUT_MS, type UpRequest } from '../places/backend.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { optionsOfFlags } from '../spec/option-rows.ts';
@@ -73,6 +74,7 @@ function parseUp(values: FlagValues<typeof upFlags>, { cwd, line }: CommandConte
     etcd: parseEtcdFlags(values, cwd),
     registries: await parseRegistryFlags(values, cwd),
     backups: parseScheduleFlags(values, cwd),
+    ...(values.notify === undefined ? {} : { notifyUrl: await readNotifyUrl(values.notify, cwd) }),
     extraConfig: givenExtraConfig(line.flags),
   });
   const { existing, force, 'when-ready': whenReady, 'node-ports': nodePorts } = values;
@@ -268,8 +270,8 @@ passed on to the component.`,
 
 export const statusCommand = command({
   summary: 'Show the state of each process and store member, and any faults',
-  details: `The table goes to stdout; the causes of failures, warnings, the use of the memory budget, the number of machine failures that the cluster
-survives, the last backup and the earliest certificate expiry go to stderr.
+  details: `The table goes to stdout; the rest goes to stderr: faults and their causes, warnings, the use of the disks and of the memory budget, the
+volumes, the number of machine failures that the cluster survives, the last backup and the earliest certificate expiry.
 
 States:
   starting     Started, but has not passed its health check yet
@@ -289,7 +291,7 @@ States:
       type: 'boolean',
       default: false,
       description:
-        'Exit with 1 if anything is at fault: a process, the store, a node, a volume, the disk, the network or the latest scheduled backup. Warnings do not count.',
+        'Exit with 1 if anything is at fault: a process, the store, a node, a volume, a disk, the network, the certificate of an Ingress or Gateway, or the latest scheduled backup. Warnings do not count.',
     },
   },
   run: async ({ values, backend }) => await (await backend()).status({ fails: values.check }),

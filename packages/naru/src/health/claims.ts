@@ -49,12 +49,16 @@ export function claimsWithoutData(
   return { lost, elsewhere: claims.filter(({ node }) => !roots.has(node)) };
 }
 
-/** Nothing if there are none. */
-export function describeLostClaims(lost: ReturnType<typeof claimsWithoutData>['lost']): readonly string[] {
+/** Nothing if there are none. @param namedMax the most claims to name */
+export function describeLostClaims(
+  lost: ReturnType<typeof claimsWithoutData>['lost'],
+  namedMax = Infinity,
+): readonly string[] {
   if (lost.length === 0) return [];
   return [
     'these claims have no data, so their pods cannot start:',
-    ...lost.map(({ name, path }) => `  ${name}: ${path} is missing`),
+    ...lost.slice(0, namedMax).map(({ name, path }) => `  ${name}: ${path} is missing`),
+    ...(lost.length > namedMax ? [`  and ${lost.length - namedMax} more`] : []),
     'Mount the disk that has these directories, or copy them there. To start a claim empty, delete it and create it again.',
   ];
 }

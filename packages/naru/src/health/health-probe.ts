@@ -26,6 +26,14 @@ import type { StoreStatus } from '../store/store-status.ts';
 import type { HeartbeatCheck } from './readiness.ts';
 
 const HEALTH_TIMEOUT_MS = 2_000;
+const PAGE_SIZE = 500;
+
+interface Page<T> {
+  readonly metadata: { readonly continue?: string };
+  readonly items: readonly T[];
+}
+
+export type ApiReader = Pick<HealthProbe, 'read' | 'list'>;
 
 interface NodeState {
   readonly name: string;
@@ -97,6 +105,23 @@ export class HealthProbe implements AsyncDisposable {
     const { statusCode, text } = await this.fetch(`${this.#endpoints.server}/${group}/${path}`, this.#cluster.current);
     if (statusCode !== 200) throw new Error(statusMessageOf(text) ?? `status ${statusCode}`);
     return text;
+  }
+
+  /** An object of the API; undefined if it does not exist. @param path without a leading slash. @throws Error */
+  async read<T>(path: string): Promise<T | undefined> {
+    const { statusCode, text } = await this.fetch(`${this.#endpoints.server}/${path}`);
+    if (statusCode !== 200 && statusCode !== 404) throw new Error(statusMessageOf(text) ?? `status ${statusCode}`);
+    return statusCode === 200 ? (JSON.parse(text) as T) : undefined;
+  }
+
+  /** The objects of a collection, read in pages; none if its API is not installed. @throws Error */
+  async *list<T>(path: string): AsyncGenerator<T> {
+    const first = `${path}${path.includes('?') ? '&' : '?'}limit=${PAGE_SIZE}`;
+    for (let next: string | undefined = first; next !== undefined;) {
+      const page: Page<T> | undefined = await this.read(next);
+      yield* page?.items ?? [];
+      next = page?.metadata.continue ? `${first}&continue=${encodeURIComponent(page.metadata.continue)}` : undefined;
+    }
   }
 
   async #succeeds(path: string): Promise<boolean> {

@@ -1,10 +1,10 @@
 /** Describes the problems of nodes, for `naru status` and `naru up`. */
 import { describeUnenforcedPolicies, findCondition, isFakeNode, type Node } from '@naru/api';
-import { messageOf } from '@naru/component';
 import { shortList } from '../base/terminal.ts';
 import type { ControlPlane } from '../machine/machine.ts';
 import { KUBELET_PORT } from '../spec/ports.ts';
 import { registeredNodes } from '../spec/process-spec.ts';
+import { faults, type Finding } from './finding.ts';
 import type { HealthProbe } from './health-probe.ts';
 
 const pressures = {
@@ -25,13 +25,20 @@ function problemsOf({ status }: Node): readonly string[] {
 }
 
 /** One line for each problem in the nodes' conditions, with the nodes that have it. */
-export function describeConditions(nodes: readonly Node[]): readonly string[] {
+export const describeConditions = (nodes: readonly Node[]): readonly string[] =>
+  conditionFaults(nodes).map(({ text }) => text);
+
+function conditionFaults(nodes: readonly Node[]): readonly Finding[] {
   const found = nodes.flatMap((node) =>
     problemsOf(node).map((problem) => ({ problem, name: node.metadata.name ?? '' })),
   );
   return Array.from(
     Map.groupBy(found, ({ problem }) => problem),
-    ([problem, own]) => `${shortList(own.map(({ name }) => name))} ${own.length === 1 ? 'is' : 'are'} ${problem}`,
+    ([problem, own]): Finding => ({
+      level: 'fault',
+      text: `${shortList(own.map(({ name }) => name))} ${own.length === 1 ? 'is' : 'are'} ${problem}`,
+      parts: own.flatMap(({ name }) => faults(`${name} is ${problem}`)),
+    }),
   );
 }
 
@@ -41,25 +48,24 @@ export function describeConditions(nodes: readonly Node[]): readonly string[] {
  */
 export async function describeNodes(
   { processes, expectsJoinedNodes }: ControlPlane,
-  probe: Pick<HealthProbe, 'listNodes' | 'whyUnreachable'>,
+  probe: Pick<HealthProbe, 'whyUnreachable'>,
+  nodes: readonly Node[],
   shown: readonly { readonly name: string; readonly role: string }[] = [],
-): Promise<readonly string[]> {
-  const nodes = await probe.listNodes().catch(messageOf);
-  if (typeof nodes === 'string') return [`cannot list the nodes: ${nodes}`];
+): Promise<readonly Finding[]> {
   const local = new Set([
     ...processes.flatMap(registeredNodes),
     ...shown.flatMap(({ name, role }) => (role === 'node' ? name : [])),
   ]);
   const remote = nodes.filter(
     (each) =>
-      expectsJoinedNodes && !local.has(each.metadata.name) && !isFakeNode(each) && problemsOf(each).length === 0,
+      expectsJoinedNodes && !local.has(each.metadata.name ?? '') && !isFakeNode(each) && problemsOf(each).length === 0,
   );
   const unreachable = remote.map(async (node) => {
     const failure = await probe.whyUnreachable(node);
     const effect = `\`kubectl logs\` and \`exec\` need its port ${KUBELET_PORT}/tcp; check its firewall`;
     return failure === undefined ? [] : [`${node.metadata.name}: ${failure}. ${effect}`];
   });
-  return [...describeConditions(nodes), ...(await Promise.all(unreachable)).flat()];
+  return [...conditionFaults(nodes), ...faults(...(await Promise.all(unreachable)).flat())];
 }
 
 /** Warnings about nodes that are Ready, but take no pods. */

@@ -22,6 +22,7 @@ function byFlag(options: Options): ReadonlyMap<string, string> {
         type === 'duration' ? seconds(options[option] as number) : options[option],
       ]),
     ),
+    notify: options.notifyUrl && '(hidden)',
     'etcd-servers': etcd?.servers,
     'etcd-cafile': etcd?.ca,
     'etcd-certfile': etcd?.cert,
@@ -56,9 +57,12 @@ function byFlag(options: Options): ReadonlyMap<string, string> {
 export function optionChanges(before: Options, after: Options): readonly string[] {
   const [old, now] = [byFlag(before), byFlag(after)];
   // Not even a digest of a password is shown, because it would allow guessing.
-  const hasNewPassword =
-    JSON.stringify(before.registries?.credentials) !== JSON.stringify(after.registries?.credentials);
+  const hasNewSecret: Readonly<Record<string, boolean>> = {
+    'registry-credentials':
+      JSON.stringify(before.registries?.credentials) !== JSON.stringify(after.registries?.credentials),
+    notify: before.notifyUrl !== after.notifyUrl,
+  };
   return [...new Set([...old.keys(), ...now.keys()])]
-    .filter((flag) => old.get(flag) !== now.get(flag) || (flag === 'registry-credentials' && hasNewPassword))
+    .filter((flag) => old.get(flag) !== now.get(flag) || hasNewSecret[flag] === true)
     .map((flag) => `--${flag}: ${old.get(flag) ?? '(not set)'} -> ${now.get(flag) ?? '(not set)'}`);
 }

@@ -68,7 +68,7 @@ export const layouts = {
     },
     'cluster\\.json\\.before-restore(-\\d+)?': 'file',
     'backup-cache|rootlesskit-state|restored-files': 'tree',
-    '(agreement|backups|kubeconfig-merges|node-removals)\\.json': 'file',
+    '(agreement|backups|kubeconfig-merges|node-removals|notifications)\\.json': 'file',
     // The finished backups are not listed, so they survive a reset.
     backups: { '\\.unfinished-[\\da-f]+-\\d+': 'tree' },
     'node-\\d+': kubeletRoot,
@@ -111,6 +111,7 @@ export const GITIGNORE = `# Written by naru. These files hold a cluster's keys a
 /node-[0-9]*
 /node-removals.json*
 /node.json*
+/notifications.json*
 /ownership.json*
 /pki/
 /processes.json*
@@ -146,6 +147,7 @@ export const files = {
   /** The user's kubeconfigs into which the cluster was merged. */
   merges: 'kubeconfig-merges.json',
   nodeRemovals: 'node-removals.json',
+  notifications: 'notifications.json',
   /** The URLs of the API servers on all machines, one per line. */
   apiServers: 'api-servers',
   /** The client URLs of the store on all machines, one per line. */

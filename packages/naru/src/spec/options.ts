@@ -360,6 +360,12 @@ export const optionFlags = {
     description:
       'Existing directory, such as the mount point of a second disk, for new volumes of the default StorageClass. naru uses only its subdirectory naru-volumes. (default in the data directory)',
   },
+  notify: {
+    option: 'notifyUrl',
+    type: 'string',
+    description:
+      'URL of an ntfy topic or a chat webhook, or a file that contains it. Each fault and warning of `naru status` is posted there when it appears, and when it ends.',
+  },
   'node-capacity': {
     option: 'nodeCapacity',
     passTo: 'kubelet.node-capacity',

@@ -170,6 +170,19 @@ export const nodeRemovalsFileSchema = named(
   }),
 );
 
+export const notificationsFileSchema = named(
+  'notifications-file',
+  object(
+    {
+      url: string,
+      open: array(record({ level: enumOf(['fault', 'warning']), id: string, headline: string })),
+      unsent: strings,
+      failure: string,
+    },
+    { required: ['url', 'open', 'unsent'], additionalProperties: true },
+  ),
+);
+
 export const dockerFileSchema = named(
   'docker-file',
   object(

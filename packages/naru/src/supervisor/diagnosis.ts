@@ -19,6 +19,7 @@ export interface Symptom {
 
 /** The exit of a component that rejects its flags or configuration files. */
 export const USAGE_EXIT = 'exit status 2';
+export const OOM_PREFIX = 'memory ran out: ';
 const LINES_MAX = 6;
 
 /** Whether a process is down although nobody has asked for that. */
@@ -64,7 +65,7 @@ export function describeOomKills(all: readonly ProcessStatus[], limitBytes: numb
   const victims = all.filter(({ oomKilledAt }) => oomKilledAt !== undefined);
   const names = new Set(victims.map(({ name, compact }) => (compact === true ? `the ${COMPACT} process` : name)));
   return [
-    `memory ran out: the kernel killed ${listNames([...names])}, most recently at ${last}. The limit is ${Math.floor(limitBytes / 2 ** 20)} MiB. ${memoryAdvice(all)}`,
+    `${OOM_PREFIX}the kernel killed ${listNames([...names])}, most recently at ${last}. The limit is ${Math.floor(limitBytes / 2 ** 20)} MiB. ${memoryAdvice(all)}`,
   ];
 }
 

@@ -50,20 +50,21 @@ const phaseOf = {
   'kube-proxy': 'nodes',
 } as const satisfies Record<Role, string>;
 
-/** What is wrong with the disk and the host, and why the supervisor's processes are not ready. Their states show that they are not. */
+/** What is wrong with the host, and why the supervisor's processes are not ready. Their states show that they are not. */
 export async function describeCauses(context: CommandContext): Promise<readonly Finding[]> {
-  const { dataDir } = context;
-  const full = await describeFullDisk(dataDir);
-  const client = new ControlClient(dataDir);
+  const client = new ControlClient(context.dataDir);
   const [ofHost, diagnosis] = await Promise.all([client.hostFaults(), client.diagnose()]);
-  const found = [...faults(...(full === undefined ? ofHost : [full, ...ofHost])), ...warnings(...diagnosis)];
+  const found = [...faults(...ofHost), ...warnings(...diagnosis)];
   return found.map(({ level, text }) => ({ level, text: withCommands(text, context) }));
 }
 
 /** Follows a start with the causes that its supervisor reports. */
 export const supervisorProgress = (status: () => Promise<ClusterStatus>, context: CommandContext) => ({
   status,
-  causes: async () => await describeCauses(context),
+  async causes() {
+    const full = await describeFullDisk(context.dataDir);
+    return [...(full === undefined ? [] : faults(full)), ...(await describeCauses(context))];
+  },
 });
 
 /**

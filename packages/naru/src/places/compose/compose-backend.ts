@@ -4,16 +4,13 @@ import { join } from 'node:path';
 import { ipFamilyModes, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
 import { readOrEmpty } from '@naru/node';
 import type { CommandContext } from '../../base/terminal.ts';
-import { HealthProbe } from '../../health/health-probe.ts';
-import type { ControlPlane } from '../../machine/machine.ts';
 import { files } from '../../spec/data-dir-layout.ts';
-import type { StoreStatus } from '../../store/store-status.ts';
 import { unsupported, type Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
 import { imageMethods } from '../operations/image-methods.ts';
-import { printStatus, type Row } from '../operations/status.ts';
-import { storeColumn } from '../operations/store-state.ts';
+import { printStatus } from '../operations/status.ts';
 import { describeCompose, nodeNames, type ComposeNodes } from './compose-cluster.ts';
+import { composeRows } from './compose-rows.ts';
 import { listImageSockets, SOCKET_DIR, socketImages } from './image-socket.ts';
 import { DASHBOARD_FILE } from './service-files.ts';
 
@@ -27,26 +24,6 @@ export async function readComposeNodes(dataDir: string): Promise<ComposeNodes | 
 export function readComposeIpFamily(dir: string): IpFamilyMode | undefined {
   const text = readOrEmpty(join(dir, files.composeIpFamily)).trim();
   return ipFamilyModes.find((each) => each === text && each !== 'ipv4');
-}
-
-/** Rows for a Compose cluster. Only the container engine has PIDs and restart counts, so the state comes from health checks. */
-async function composeRows(controlPlane: ControlPlane, members: readonly StoreStatus[]): Promise<readonly Row[]> {
-  await using probe = await HealthProbe.open(controlPlane);
-  const [nodes, healthy] = await Promise.all([
-    probe.nodeStates(),
-    Promise.all(controlPlane.processes.map(async (each) => await probe.isHealthy(each))),
-  ]);
-  // A node's state stays `unknown` if the API server is unreachable.
-  const states = new Map(nodeNames.map((name) => [name, 'unknown']));
-  for (const { name, state } of nodes) states.set(name, state);
-  return [
-    ...controlPlane.processes.map(({ name, role }, i) => {
-      // A member without quorum fails its health check but still answers status requests, so it counts as running.
-      const isRunning = healthy[i] === true || storeColumn(members, name) !== '';
-      return { name, role, state: isRunning ? 'running' : 'unavailable' };
-    }),
-    ...Array.from(states, ([name, state]) => ({ name, role: 'node', state })),
-  ];
 }
 
 export function composeBackend(nodes: ComposeNodes, context: CommandContext): Backend {

@@ -23,9 +23,12 @@ import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../../supervisor/ser
 import { monitoredControlPlane } from '../../supervisor/services/monitoring/monitored-machine.ts';
 import { MonitoringServer } from '../../supervisor/services/monitoring/monitoring-server.ts';
 import { networkPluginNotice } from '../../supervisor/start-banner.ts';
+import type { ProcessSource } from '../../supervisor/status/findings.ts';
+import { repeatedFindings } from '../../supervisor/status/repeated-findings.ts';
 import { proxyBeside } from './component-service.ts';
 import { nodeNames, publishedNodePorts } from './compose-cluster.ts';
 import { composeProcesses } from './compose-processes.ts';
+import { composeRows } from './compose-rows.ts';
 import { waitUntilReady } from './compose-start.ts';
 import { DASHBOARD_FILE, declareHealthCheck, waitForFiles } from './service-files.ts';
 
@@ -84,14 +87,17 @@ This host cannot reach a Service's EXTERNAL-IP. Use its NodePort on 127.0.0.1, o
 async function serveDashboard(
   controlPlane: ControlPlane,
   { observer, probe }: { readonly observer: StoreObserver; readonly probe: HealthProbe },
-  { env, print }: CommandContext,
+  context: CommandContext,
 ): Promise<AsyncDisposable> {
+  const { env, print } = context;
+  const source = (): ProcessSource => ({ rows: async (members) => await composeRows(controlPlane, members) });
   const { portBase } = controlPlane.options;
   const port = portBase + portOffsets.dashboard;
   const dashboard = await hostDashboard(controlPlane, {
     observer,
     processes: composeProcesses(controlPlane, probe),
     probe,
+    findings: repeatedFindings({ controlPlane: () => controlPlane, source, probe }, { listsVolumes: true }, context),
     listen: { host: ANY_ADDRESS, port },
     publishedPort: Number(env['NARU_DASHBOARD_PORT'] ?? port),
     ingressPort: controlPlane.publishedIngressPorts?.http ?? portBase + portOffsets.ingressHttp,

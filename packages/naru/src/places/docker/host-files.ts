@@ -1,6 +1,7 @@
 /** The flags of `naru up` that name files on the host, which the cluster's container cannot see. */
 import { posix, resolve } from 'node:path';
 import { readBytes, UsageError, type Flag } from '@naru/component';
+import { readNotifyUrl } from '../../health/webhook.ts';
 import { tar } from '../../host/images/oci-archive.ts';
 import { parsePathSetting } from '../../spec/extra-config.ts';
 import { VOLUME_DIR } from './container-spec.ts';
@@ -27,14 +28,17 @@ function refuseHostPath(setting: string): void {
 /** Reads the files that naru needs only at a start. @throws UsageError for a file that is unreadable or cannot be passed on */
 export async function collectHostFiles(given: readonly Flag[], cwd: string): Promise<HostFiles> {
   const copies: { readonly name: string; readonly data: Buffer; readonly mode: number }[] = [];
+  const add = (flag: string, data: Buffer): string => {
+    const name = `${COPIES_DIR}/${flag}-${copies.length + 1}`;
+    copies.push({ name, data, mode: 0o600 });
+    return `/${name}`;
+  };
   const copy = async (flag: string, file: string): Promise<string> => {
     if (file === '') return file;
     const data = await readBytes(resolve(cwd, file)).catch((cause: Error) => {
       throw new UsageError(`--${flag}: ${cause.message}`, { cause });
     });
-    const name = `${COPIES_DIR}/${flag}-${copies.length + 1}`;
-    copies.push({ name, data, mode: 0o600 });
-    return `/${name}`;
+    return add(flag, data);
   };
   const flags: Flag[] = [];
   for (const { name, value } of given) {
@@ -48,6 +52,9 @@ export async function collectHostFiles(given: readonly Flag[], cwd: string): Pro
     if (name === 'extra-config') for (const each of value.split(',')) refuseHostPath(each);
     if (name === 'containerd-config' || name === 'registry-credentials')
       flags.push({ name, value: await copy(name, value) });
+    // The URL is a credential, and the container's command line is public.
+    else if (name === 'notify' && value !== '')
+      flags.push({ name, value: add(name, Buffer.from(await readNotifyUrl(value, cwd))) });
     else if (name === 'registry-ca')
       for (const each of value.split(',')) {
         const start = each.indexOf('=') + 1;

@@ -1,41 +1,19 @@
 /** `naru status` for the processes of a supervisor. */
 import { NotRunningError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
-import { findLeftovers, residentKiB } from '../../host/processes/process-table.ts';
-import type { Machine } from '../../machine/machine.ts';
+import { findLeftovers } from '../../host/processes/process-table.ts';
 import { lastGoodCluster, savedMachine } from '../../machine/saved-machine.ts';
 import { savedRefusal } from '../../membership/control-plane/machine-agreement.ts';
 import { startCommandOf } from '../../state/data-dir.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
-import { storeMembersOf } from '../../store/cluster-access.ts';
-import type { StoreStatus } from '../../store/store-status.ts';
 import { ControlClient } from '../../supervisor/control/control-client.ts';
 import { describeLockHolder, findLockHolder } from '../../supervisor/data-dir-lock.ts';
-import type { ProcessStatus } from '../../supervisor/processes/managed-process.ts';
+import { supervisedSource } from '../../supervisor/status/supervised-source.ts';
 import type { ClusterStatus } from '../../supervisor/supervisor.ts';
-import { printStatus, type Row } from '../operations/status.ts';
-import { storeColumn } from '../operations/store-state.ts';
+import { printStatus } from '../operations/status.ts';
 
 /** How long the supervisor may take to answer. */
 const ANSWER_WAIT_MS = 20_000;
-
-async function supervisedRows(
-  processes: readonly ProcessStatus[],
-  machine: Machine,
-  members: readonly StoreStatus[],
-): Promise<readonly Row[]> {
-  const local = processes.map(async (own): Promise<Row> => {
-    // Components that share a process show its memory once.
-    const isFirst = processes.find(({ pid }) => pid === own.pid) === own;
-    const kib = own.pid !== undefined && isFirst ? await residentKiB(own.pid) : undefined;
-    return { ...own, memory: kib === undefined ? undefined : `${(kib / 1024).toFixed(0)} MiB` };
-  });
-  const role = machine.hasControlPlane && machine.etcd !== undefined ? 'etcd' : 'kv';
-  const external = (machine.hasControlPlane ? storeMembersOf(machine) : [])
-    .filter(({ name }) => !processes.some((each) => each.name === name))
-    .map(({ name }) => ({ name, role, state: storeColumn(members, name) === '' ? 'unavailable' : 'running' }));
-  return [...external, ...(await Promise.all(local))];
-}
 
 /** @throws NotRunningError, with the cause if it is known, unless the supervisor answers */
 async function askSupervisor(context: CommandContext): Promise<ClusterStatus> {
@@ -60,6 +38,5 @@ async function askSupervisor(context: CommandContext): Promise<ClusterStatus> {
 export async function status(context: CommandContext): Promise<boolean> {
   const supervisor = await askSupervisor(context);
   const machine = await savedMachine(context.dataDir);
-  const rows = async (members: readonly StoreStatus[]) => await supervisedRows(supervisor.processes, machine, members);
-  return await printStatus(machine, { supervisor, rows }, context);
+  return await printStatus(machine, supervisedSource(machine, supervisor), context);
 }

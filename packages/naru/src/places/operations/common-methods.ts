@@ -15,7 +15,7 @@ import { printSize, type SnapshotOptions } from '../../store/take-backup.ts';
 import { dashboardLine } from '../../supervisor/services/dashboard/host-dashboard.ts';
 import type { Backend } from '../backend.ts';
 import { manageMembers } from './members.ts';
-import { printLeader } from './store-state.ts';
+import { printLeader } from '../../supervisor/status/store-state.ts';
 import { deleteToken, listTokens } from './tokens.ts';
 
 interface ClusterAccess {

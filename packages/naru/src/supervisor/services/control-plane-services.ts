@@ -1,12 +1,15 @@
 /** The supervisor's services on a control-plane machine. */
 import { fstatSync } from 'node:fs';
-import type { Logger } from '@naru/component';
+import { hostname } from 'node:os';
+import { systemClock, type Logger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { scheduleBackups } from '../../backups/backup-schedule.ts';
 import { commandLine, withCommands, type CommandContext } from '../../base/terminal.ts';
 import { HealthProbe } from '../../health/health-probe.ts';
 import { memoryWarning } from '../../health/memory-use.ts';
 import { pressureWarnings } from '../../health/node-state.ts';
+import { followFindings } from '../../health/notifier.ts';
+import { postMessage } from '../../health/webhook.ts';
 import { isNotifying } from '../../host/systemd/notify.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { MachineAgreement } from '../../membership/control-plane/machine-agreement.ts';
@@ -22,7 +25,11 @@ import type { StoreAdmin } from '../../store/store-admin.ts';
 import { describeFailedQuorum, storeCommands, type StoreCommands } from '../../store/store-advice.ts';
 import { StoreKeeper } from '../../store/store-keeper.ts';
 import { StoreRecord } from '../../store/store-record.ts';
+import { ControlClient } from '../control/control-client.ts';
 import { printReady } from '../start-banner.ts';
+import type { FindingOptions } from '../status/findings.ts';
+import { newThrottle, repeatedFindings } from '../status/repeated-findings.ts';
+import { supervisedSource } from '../status/supervised-source.ts';
 import type { ClusterStatus, Supervisor } from '../supervisor.ts';
 import { announceLocalRegistry } from './addons/local-registry.ts';
 import { removeDisabledAddons } from './addons/remove-addons.ts';
@@ -58,6 +65,36 @@ export async function startWarnings(
   return found.filter((each) => each !== undefined);
 }
 
+/** Asks this supervisor through its control socket, as `naru status` does. */
+function supervisedFindings(
+  follower: MachineFollower,
+  probe: HealthProbe,
+  options: FindingOptions,
+  context: CommandContext,
+) {
+  const source = async () => supervisedSource(follower.controlPlane, await new ControlClient(context.dataDir).status());
+  return repeatedFindings({ controlPlane: () => follower.controlPlane, source, probe }, options, context);
+}
+
+/** It runs from the start, so that it also reports a cluster that does not become ready. */
+async function notify(
+  follower: MachineFollower,
+  probe: HealthProbe,
+  signal: AbortSignal,
+  context: CommandContext,
+): Promise<void> {
+  const { dataDir, notifyUrl: url } = follower.controlPlane.options;
+  if (url === undefined) return;
+  const options = { listsVolumes: false, throttle: newThrottle(systemClock) };
+  const ports = {
+    clock: systemClock,
+    findings: supervisedFindings(follower, probe, options, context),
+    post: async (text: string) => await postMessage(url, text, signal),
+    print: context.print,
+  };
+  await followFindings({ ...ports, dataDir, url, title: `naru on ${hostname()}` }, signal);
+}
+
 /** Updates the add-ons' objects and the Node's role, and starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
 async function observe(
   follower: MachineFollower,
@@ -80,6 +117,7 @@ async function observe(
   const dashboard = await hostDashboard(controlPlane, {
     observer,
     probe,
+    findings: supervisedFindings(follower, probe, { listsVolumes: true }, context),
     ...supervisedProcesses(supervisor, (command) => commandLine(command, context)),
     listen: { host, port: portBase + portOffsets.dashboard },
     ingressPort: portBase + portOffsets.ingressHttp,
@@ -109,6 +147,11 @@ export async function controlPlaneServices(
     await renewal;
   });
   const probe = cleanup.use(await HealthProbe.open(controlPlane));
+  const notifying = notify(follower, probe, stop.signal, context);
+  cleanup.defer(async () => {
+    stop.abort();
+    await notifying;
+  });
   const remover = cleanup.use(new NodeRemover(controlPlane, stop.signal));
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> => {
     await remover.report((line) => supervisor.notify(line));

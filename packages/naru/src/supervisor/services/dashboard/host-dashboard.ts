@@ -22,7 +22,7 @@ export const EXAMPLE_FILE = join('examples', 'dashboard.yaml');
 /** The example's path as a user in `cwd` would type it. */
 export const exampleFileFrom = (cwd: string): string => (root === cwd ? EXAMPLE_FILE : join(root, EXAMPLE_FILE));
 
-export interface HostOptions extends Pick<ShownControlPlane, 'processes' | 'control'> {
+export interface HostOptions extends Pick<ShownControlPlane, 'processes' | 'control' | 'findings'> {
   readonly observer: StoreObserver;
   readonly probe: HealthProbe;
   readonly listen: HostPort;
@@ -79,6 +79,7 @@ export async function hostDashboard(controlPlane: ControlPlane, options: HostOpt
           },
           record: (listener) => observer.record(listener),
           processes,
+          findings: options.findings,
           memoryUse: async () => await readMemoryUse(controlPlane, probe),
           ...(control === undefined ? {} : { control }),
         },

@@ -2,8 +2,8 @@
 import { healthCheckFailure } from '../../health/health-probe.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { metricsUrlOf } from '../../spec/process-spec.ts';
-import { isFailingProcess } from '../../supervisor/diagnosis.ts';
-import type { ProcessStatus } from '../../supervisor/processes/managed-process.ts';
+import { isFailingProcess } from '../diagnosis.ts';
+import type { ProcessStatus } from '../processes/managed-process.ts';
 
 /** A line for each running API server that fails its own readiness check. On the shared port, another would answer for it. */
 export async function describeUnreadyServers(
