@@ -70,7 +70,7 @@ await t.test('the report has the state of each disk, and on request the size of 
   writeFileSync(join(await local.create('a'), 'data'), randomBytes(2 ** 20), { flush: true });
   const { disks, sizes } = await local.report({ withSizes: true });
   t.match(disks, [{ dir, space: { usedBytes: Number, availableBytes: Number } }]);
-  t.ok((sizes['a'] ?? 0) >= 2 ** 20, JSON.stringify(sizes));
+  t.ok(Number(sizes['a']) >= 2 ** 20, JSON.stringify(sizes));
 });
 
 await t.test('a copied root directory uses and deletes only its own volumes', async (t) => {

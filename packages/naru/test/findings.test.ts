@@ -149,7 +149,7 @@ await t.test("volumes are listed with their sizes and backups, and a worker's di
     persistentvolumeclaims: [
       { metadata: { namespace: 'n', name: 'cache', annotations: { [backupAnnotations.enabled]: 'false' } } },
     ],
-    'node-1/proxy/localVolumes?sizes': { disks, sizes: { 'pv-cache': 8192 } },
+    'node-1/proxy/localVolumes?sizes': { disks, sizes: { 'pv-cache': 'measuring' } },
     'worker/proxy/localVolumes?sizes': { disks, sizes: { 'pv-db': 1.5 * GIB } },
     'dead/proxy/localVolumes': new Error('timeout'),
   });
@@ -158,7 +158,7 @@ await t.test("volumes are listed with their sizes and backups, and a worker's di
     [
       '[note] volumes:',
       '  n/db     worker  1.5 GiB       backed up at 2030-06-01T00:00:00Z',
-      '  n/cache  node-1  8 KiB         opted out of backups',
+      '  n/cache  node-1  measuring     opted out of backups',
       '  n/far    down    size unknown  no backup',
     ].join('\n'),
     '[warning] warning: the last backup of the claim n/db is not consistent: not paused',

@@ -18,6 +18,6 @@ export interface Disk {
 export interface LocalVolumeReport {
   /** The directories that hold the node's volumes. */
   readonly disks: readonly Disk[];
-  /** With `?sizes`, the bytes of each volume at the last finished scan. */
-  readonly sizes: Readonly<Record<string, number>>;
+  /** With `?sizes`, the bytes of each volume at the last finished scan, unless none has reached it yet. */
+  readonly sizes: Readonly<Record<string, number | 'measuring'>>;
 }

@@ -74,10 +74,8 @@ export class LocalVolumes {
       const { found } = await this.#access.call({ volume: dir }, 'listDirectory', dir);
       for (const name of found) if (this.#locate(name) === join(dir, name)) paths.push(join(dir, name));
     }
-    const sizes = Array.from(
-      (await this.#measure?.(paths)) ?? [],
-      ([path, use]) => [basename(path), use.usedBytes] as const,
-    );
+    const used = await this.#measure?.(paths);
+    const sizes = paths.map((path) => [basename(path), used?.get(path)?.usedBytes ?? 'measuring'] as const);
     return { disks, sizes: Object.fromEntries(sizes) };
   }
 

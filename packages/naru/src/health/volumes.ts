@@ -76,13 +76,11 @@ export async function describeVolumes(
       const text = `warning: the last backup of the claim ${name} is not consistent: ${reason}`;
       inconsistent.push({ level: 'warning', text, id: `backup ${name}` });
     }
-    const bytes = sizes.get(node)?.[metadata.name ?? ''];
+    const size = sizes.get(node)?.[metadata.name ?? ''] ?? 'size unknown';
     const backup = isOptedOut ? 'opted out of backups' : time === undefined ? 'no backup' : `backed up at ${time}`;
-    const unknown = sizes.get(node) === undefined ? 'size unknown' : 'measuring';
-    return {
-      bytes: bytes ?? -1,
-      cells: [name, node, bytes === undefined ? unknown : formatBytes(bytes), backup],
-    };
+    return typeof size === 'number'
+      ? { bytes: size, cells: [name, node, formatBytes(size), backup] }
+      : { bytes: -1, cells: [name, node, size, backup] };
   });
   const largest = rows.toSorted((a, b) => b.bytes - a.bytes).slice(0, SHOWN_MAX);
   const unsaved = rows.filter(({ cells }) => cells.at(-1) === 'no backup').length;
