@@ -189,6 +189,13 @@ await t.test('an empty data directory gets the newest complete backup, whose vol
   t.same(readdirSync(await pathOf('cache', copy)), []);
 });
 
+await t.test('a rehearsal sends no backups to the repository', async (t) => {
+  await using copy = await ProcessCluster.create();
+  const [archive = ''] = globSync(join(cluster.dataDir, 'backups', '*.tar'));
+  t.match(await copy.naruResult('restore', archive, '--force'), { code: 0, stderr: /This copy sends no backups to /u });
+  await t.rejects(copy.naru('backup', '--list'), /name the repository with --from/u);
+});
+
 await t.test('a damaged repository fails the check, and then keeps all its backups', async (t) => {
   const [pack = ''] = globSync(join(repository, 'volumes', 'data', '*', '*'));
   const damaged = readFileSync(pack).fill(0, 0, 16);

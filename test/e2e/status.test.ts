@@ -53,7 +53,7 @@ await t.test('a receiver that is down is a warning, and gets its message later',
 await t.test('a volume has a size, and a failing workload is a warning', async (t) => {
   await cluster.kubectl('apply', '-f', join(import.meta.dirname, '..', '..', 'examples', 'volume.yaml'));
   await cluster.kubectl('create', 'deployment', 'crash', '--image=host', '--', 'false');
-  t.equal(await says(/^ {2}default\/logbook +node-1 +\d+ KiB +no backup$/mu), 0);
+  t.equal(await says(/^ {2}default\/logbook +node-1 +[\d.]+ KiB +no backup$/mu), 0);
   t.equal(await says(/^warning: Deployment default\/crash is failing: /mu), 0);
 });
 

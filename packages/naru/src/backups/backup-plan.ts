@@ -11,7 +11,7 @@ export const FIRST_BACKUP_MS = 600_000;
 const UPLOAD_RETRY_MS = 3_600_000;
 
 /** The last backup that went where the settings now send them. */
-export function lastBackupOf({ lastSuccess, lastUpload }: BackupRecord, { dir, target }: BackupSettings) {
+function lastBackupOf({ lastSuccess, lastUpload }: BackupRecord, { dir, target }: BackupSettings) {
   if (target !== undefined) return lastUpload?.repository === target.repository ? lastUpload : undefined;
   return lastSuccess !== undefined && dirname(lastSuccess.file) === dir ? lastSuccess : undefined;
 }

@@ -38,6 +38,11 @@ export function formatTable(rows: readonly (readonly string[])[]): string[] {
   );
 }
 
+export function formatBytes(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return power === 0 ? `${bytes} B` : `${(bytes / 1024 ** power).toFixed(1)} ${' KMGT'[power]}iB`;
+}
+
 /** The command line that the user would type to run `naru COMMAND` on this data directory. */
 export function commandLine(command: string, context: Pick<CommandContext, 'dataDir' | 'cwd' | 'env'>): string {
   const { dataDir } = context;

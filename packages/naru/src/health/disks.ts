@@ -2,6 +2,7 @@
 import { stat, statfs } from 'node:fs/promises';
 import type { Disk } from '@naru/api';
 import { runProgram, type ProgramError } from '@naru/node';
+import { formatBytes } from '../base/terminal.ts';
 import { describeNoSpace, diskSpaceOf } from '../state/disk-space.ts';
 import type { Finding } from './finding.ts';
 
@@ -9,11 +10,6 @@ import type { Finding } from './finding.ts';
 const AVAILABLE_SHARE_MIN = 0.1;
 const FREE_INODES_SHARE_MIN = 0.05;
 const RESPONSE_TIMEOUT_MS = 5000;
-
-export function formatBytes(bytes: number): string {
-  const power = Math.min(4, Math.max(1, Math.floor(Math.log2(bytes) / 10)));
-  return `${(bytes / 1024 ** power).toFixed(power === 1 ? 0 : 1)} ${' KMGT'[power]}iB`;
-}
 
 /** A call on a dead network file system blocks its thread for good, so a child process makes the first one. */
 const responds = async (dir: string): Promise<boolean> =>

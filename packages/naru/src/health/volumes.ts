@@ -9,11 +9,11 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
 } from '@naru/api';
-import { formatTable } from '../base/terminal.ts';
+import { formatBytes, formatTable } from '../base/terminal.ts';
 import type { ControlPlane } from '../machine/machine.ts';
 import { registeredNodes } from '../spec/process-spec.ts';
 import { boundClaims } from './claims.ts';
-import { describeDisk, formatBytes } from './disks.ts';
+import { describeDisk } from './disks.ts';
 import { abridge, notes, SHOWN_MAX, type Finding } from './finding.ts';
 import type { ApiReader } from './health-probe.ts';
 

@@ -10,7 +10,7 @@
 import { messageOf } from '@naru/component';
 import { runRestic, type Repository, type Tools } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
-import { formatTable } from '../../base/terminal.ts';
+import { formatBytes, formatTable } from '../../base/terminal.ts';
 import { VOLUME_NAME } from '../../spec/data-dir-layout.ts';
 
 export const ARCHIVE_NAME = 'cluster.tar';
@@ -33,11 +33,6 @@ export interface Backup {
 }
 
 export const formatTime = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/u, '');
-
-export function formatBytes(bytes: number): string {
-  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return power === 0 ? `${bytes} B` : `${(bytes / 1024 ** power).toFixed(1)} ${' KMGT'[power]}iB`;
-}
 
 export const stateOf = ({ isComplete }: Pick<Backup, 'isComplete'>): string => (isComplete ? 'complete' : 'incomplete');
 

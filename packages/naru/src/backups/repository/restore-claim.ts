@@ -14,7 +14,7 @@ import { messageOf } from '@naru/component';
 import { poll } from '@naru/component/poll';
 import { requireWhole, type Tools } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
-import type { CommandContext } from '../../base/terminal.ts';
+import { formatBytes, type CommandContext } from '../../base/terminal.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { backupSettings } from '../../spec/options.ts';
 import { adminClient } from '../../state/admin-client.ts';
@@ -23,7 +23,7 @@ import { clusterIdOf, readKeys } from '../cluster-keys.ts';
 import { callsOn, localNodesOf, locateVolume, toolsOf, withProgress } from '../local-tools.ts';
 import { NodeSession } from '../node-session.ts';
 import { claimsInUse } from '../volume-hold.ts';
-import { chooseBackup, formatBytes, readCatalog, type Backup } from './catalog.ts';
+import { chooseBackup, readCatalog, type Backup } from './catalog.ts';
 import { lockRepositories, openRepositories, type Repositories } from './repositories.ts';
 import { volumeTags } from './upload.ts';
 

@@ -7,7 +7,7 @@ import { messageOf, UsageError } from '@naru/component';
 import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { installVolume, runRestic, type Tools } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
-import type { CommandContext } from '../../base/terminal.ts';
+import { formatBytes, type CommandContext } from '../../base/terminal.ts';
 import { boundClaims } from '../../health/claims.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { isOwnAddress } from '../../machine/restored-cluster.ts';
@@ -18,15 +18,7 @@ import { withTemporaryFile } from '../../store/take-backup.ts';
 import { clusterIdOf, readKeys } from '../cluster-keys.ts';
 import { localCalls, localNodesOf, locateVolume, toolsOf, withProgress } from '../local-tools.ts';
 import { answers } from '../pool-conflict.ts';
-import {
-  ARCHIVE_NAME,
-  chooseBackup,
-  formatBytes,
-  formatCatalog,
-  readCatalog,
-  type Backup,
-  type SavedVolume,
-} from './catalog.ts';
+import { ARCHIVE_NAME, chooseBackup, formatCatalog, readCatalog, type Backup, type SavedVolume } from './catalog.ts';
 import { openRepositories, type Repositories } from './repositories.ts';
 
 export interface FetchedBackup {

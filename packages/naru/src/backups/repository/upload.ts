@@ -5,7 +5,7 @@ import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { requireWhole, saveSnapshot, type Pass } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
-import type { CommandContext } from '../../base/terminal.ts';
+import { formatBytes, type CommandContext } from '../../base/terminal.ts';
 import { boundClaims } from '../../health/claims.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { adminClient } from '../../state/admin-client.ts';
@@ -20,7 +20,7 @@ import {
   withAnnotations,
   type AnnotatedClaim,
 } from '../volume-hold.ts';
-import { ARCHIVE_NAME, formatBytes, formatTime, stateOf, tagsOf, type SavedVolume } from './catalog.ts';
+import { ARCHIVE_NAME, formatTime, stateOf, tagsOf, type SavedVolume } from './catalog.ts';
 import type { Repositories } from './repositories.ts';
 
 export interface Upload {

@@ -123,7 +123,7 @@ export async function runFront(controlPlane: ControlPlane, context: CommandConte
   if (!(await waitForFiles(needed, context))) return 0;
   await using probe = await HealthProbe.open(controlPlane);
   await using _monitoring = await MonitoringServer.start({
-    machine: { ...monitoredControlPlane(controlPlane), backupIntervalMs: 0 },
+    machine: { ...monitoredControlPlane(controlPlane), backups: undefined },
     logger: createLogger({ name: 'naru', level: 'warn' }),
   });
   const { members } = controlPlane;

@@ -126,10 +126,19 @@ async function lostNodes(
   return lost;
 }
 
-/** A forced restore may be a rehearsal, whose backups must not become the newest ones of the original. */
-function backupsAfter({ request, origin }: Restore, saved: BackupOptions | undefined): BackupOptions | undefined {
-  if (request.force) return saved && { ...saved, repository: undefined, credentials: undefined };
-  return typeof origin === 'string' ? saved : { ...saved, ...origin.target };
+/** The backup options of a cluster that adopts the backup's. A forced restore may be a rehearsal, whose backups must not become the original's newest. */
+function adoptBackups({ request, origin }: Restore, saved: BackupOptions | undefined) {
+  const backups = typeof origin === 'string' ? saved : { ...saved, ...origin.target };
+  const { repository, credentials } = backups ?? {};
+  if (repository === undefined) return { backups, notes: [] };
+  if (!request.force)
+    return { backups, notes: [`Scheduled backups go on to ${repository}, with the credentials in ${credentials}.`] };
+  return {
+    backups: { ...backups, repository: undefined, credentials: undefined },
+    notes: [
+      `This copy sends no backups to ${repository}. If it replaces the original, pass --backup-to and --backup-credentials to \`naru up\`.`,
+    ],
+  };
 }
 
 /** @returns whether the cluster has lost its pool, which the user can give back only before its first start */
@@ -147,12 +156,14 @@ async function install(restoring: Restore, context: CommandContext): Promise<boo
     );
   checkVolumeTargets(backup?.volumes ?? [], options, { needsDisk: adoptsOptions });
   const former = await formerMachines(restoring);
-  const backups = adoptsOptions ? backupsAfter(restoring, options.backups) : options.backups;
+  const { backups, notes: ofBackups } = adoptsOptions
+    ? adoptBackups(restoring, options.backups)
+    : { backups: options.backups, notes: [] };
   // The restored store has members on this machine only.
   const controlPlane = reconfigure(planned, { machines: undefined, etcd: keepsEtcd ? etcd : undefined, backups });
   const lost = await lostNodes(restoring, controlPlane, plan, context);
   const prepare = await claimDataDir(dataDir, 'cluster');
-  const notes = [...(plan?.notes ?? [])];
+  const notes = [...(plan?.notes ?? []), ...ofBackups];
   let leavesPool = false;
   const finish = async (store?: StoreMark): Promise<void> => {
     await plan?.install();
@@ -165,8 +176,6 @@ async function install(restoring: Restore, context: CommandContext): Promise<boo
     const dropped = (await readNodeRemovals(dataDir)).filter(({ heir }) => heir === undefined);
     await saveNodeRemovals(dataDir, [...dropped, ...lost]);
     notes.push(...describeClaims({ volumes }, controlPlane));
-    if (adoptsOptions && backups?.repository !== undefined)
-      notes.push(`Scheduled backups go on to ${backups.repository}, with the credentials in ${backups.credentials}.`);
     leavesPool = await mustLeavePool(plan, contents, request);
     if (leavesPool)
       notes.push(

@@ -4,7 +4,7 @@ import type { TlsFiles } from '@naru/component';
 import { storeTlsFiles } from '../../../machine/control-plane-processes.ts';
 import type { ControlPlane, Worker } from '../../../machine/machine.ts';
 import { identityFiles } from '../../../spec/join-options.ts';
-import { backupSettings } from '../../../spec/options.ts';
+import { backupSettings, type BackupSettings } from '../../../spec/options.ts';
 import { monitoringPortOf, portOffsets } from '../../../spec/ports.ts';
 import { flagValue, type ProcessSpec } from '../../../spec/process-spec.ts';
 
@@ -23,8 +23,8 @@ export interface MonitoredMachine {
   readonly storeTls?: TlsFiles;
   /** The certificates whose expiry is reported, besides those in `pki/` and in the kubeconfigs. */
   readonly otherCertificates: readonly string[];
-  /** 0 if the machine takes no scheduled backups. */
-  readonly backupIntervalMs: number;
+  /** Undefined if the machine has no schedule. */
+  readonly backups?: BackupSettings | undefined;
 }
 
 /** A control-plane machine serves metrics on the addresses of its API servers, with their certificate. */
@@ -39,7 +39,7 @@ export function monitoredControlPlane({ options, processes, bindAddresses, pki }
     reviewerKubeconfig: join(options.dataDir, 'controller-manager.kubeconfig'),
     storeTls: storeTlsFiles(pki, undefined),
     otherCertificates: [],
-    backupIntervalMs: backupSettings(options).intervalMs,
+    backups: backupSettings(options),
   };
 }
 
@@ -57,6 +57,5 @@ export function monitoredWorker({ options: { dataDir, nodeIp, server }, processe
     clientCa: join(dataDir, identityFiles.authority),
     reviewerKubeconfig: join(dataDir, identityFiles.kubelet),
     otherCertificates: [serving, join(certDir, 'kubelet-client-current.pem')],
-    backupIntervalMs: 0,
   };
 }

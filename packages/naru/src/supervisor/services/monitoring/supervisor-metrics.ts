@@ -61,12 +61,13 @@ export class SupervisorMetrics {
       scraper === undefined ? [] : [[{}, Date.parse(scraper.validTo) / 1000]],
     );
 
-    const { dataDir, backupIntervalMs } = this.#machine;
-    if (backupIntervalMs === 0) return registry;
-    const { lastSuccess, lastFailure } = (await readBackupRecord(dataDir)) ?? {};
+    const { dataDir, backups } = this.#machine;
+    if (!backups?.intervalMs) return registry;
+    const { lastSuccess, lastUpload, lastFailure } = (await readBackupRecord(dataDir)) ?? {};
+    const last = backups.target === undefined ? lastSuccess : lastUpload;
     for (const [name, help, value] of [
-      ['interval_seconds', 'The time between scheduled backups.', backupIntervalMs / 1000],
-      ['last_success_timestamp_seconds', 'When the last backup was taken, or 0.', (lastSuccess?.timeMs ?? 0) / 1000],
+      ['interval_seconds', 'The time between scheduled backups.', backups.intervalMs / 1000],
+      ['last_success_timestamp_seconds', 'When the last backup was taken, or 0.', (last?.timeMs ?? 0) / 1000],
       ['failing', 'Whether the last scheduled backup failed.', lastFailure === undefined ? 0 : 1],
     ] as const)
       gauge(`naru_backup_${name}`, help, [[{}, value]]);
