@@ -48,7 +48,7 @@ function locationOf({ location, variables }: Repository): string {
 function describeFailure({ code, reason }: ProgramError, { variables }: Repository): string {
   if (code === NOT_FOUND) return 'restic is not installed';
   const lines = reason.split('\n').filter((each) => !/retrying after|^\[rootlesskit|^\s|^$/u.test(each));
-  const fatal = lines.findIndex((each) => /^Fatal: |^unable to create lock/u.test(each));
+  const fatal = lines.findIndex((each) => /^Fatal: |^unable to create lock.*: /u.test(each));
   let text = (lines[fatal] ?? lines[0] ?? reason).replace(/^Fatal: /u, '');
   for (const [name, value] of Object.entries(variables))
     if (/REST_PASSWORD|OS_PASSWORD|SECRET|_KEY(?!_HINT)|TOKEN|SAS|HTTPS?_PROXY/u.test(name) && value !== '')
