@@ -2,7 +2,7 @@
 import { messageOf } from '@naru/component';
 import { runRestic, type Repository } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
-import { listSnapshots, readCatalog } from './catalog.ts';
+import { formatTime, listSnapshots, readCatalog } from './catalog.ts';
 import type { Upload } from './upload.ts';
 
 /** A random part of the data, which each check downloads and verifies. */
@@ -35,7 +35,9 @@ export async function forgetOldBackups(upload: Upload, retention: number): Promi
   );
   const oldestKept = complete.at(-retention)?.started ?? '';
   const outdated = incomplete.filter(({ started }) => started < oldestKept).map(({ id }) => id);
-  const keepLast = (state: string) => [`--tag=naru,${own},${state}`, '--group-by=', `--keep-last=${retention}`];
+  // After the clock was set back, this backup is not the last one.
+  const keep = [`--keep-last=${retention}`, `--keep-tag=started=${formatTime(upload.timeMs)}`];
+  const keepLast = (state: string) => [`--tag=naru,${own},${state}`, '--group-by=', ...keep];
   const policies = [
     ...(outdated.length > 0 ? [outdated] : []),
     ...(complete.length > retention ? [keepLast('complete')] : []),
