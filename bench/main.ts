@@ -1,6 +1,7 @@
 // `npm run bench`: measures on this machine. Not a test: figures differ from machine to machine, so the machine is printed
 // with them. bench/README.md describes each measurement.
 import { apiserverBench } from './apiserver/bench.ts';
+import { benchBackup } from './backup/bench.ts';
 import { commandOf } from './bench.ts';
 import { clusterBench } from './cluster/bench.ts';
 import { commandsBench } from './commands/bench.ts';
@@ -23,6 +24,7 @@ import { testingBench } from './testing/bench.ts';
 
 const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void>>> = {
   apiserver: commandOf(apiserverBench),
+  backup: benchBackup,
   cluster: commandOf(clusterBench),
   commands: commandOf(commandsBench),
   containers: benchContainers,
