@@ -520,6 +520,13 @@ export async function ensureUpstreamKubectl(): Promise<string | undefined> {
   return prefix === undefined ? undefined : join(prefix, 'bin', 'kubectl');
 }
 
+/** MinIO, an S3 server. @throws Error if it is unavailable */
+export async function ensureMinio(): Promise<string> {
+  const prefix = await ensureConda(['minio-server=2025.01.20.14.49.07'], { noDependencies: true });
+  if (prefix === undefined) throw new Error("conda-forge's MinIO is unavailable");
+  return join(prefix, 'bin', 'minio');
+}
+
 /** A JDK, and the jars of Spark, which include the fabric8 client. @returns their directories, or undefined as `ensureConda` */
 export async function ensureSpark(): Promise<{ readonly jdk: string; readonly jars: string } | undefined> {
   const [jdk, spark] = [

@@ -15,6 +15,7 @@ const suiteOfArea: Readonly<Record<string, Suite>> = {
   compat: 'system',
   containers: 'system',
   e2e: 'system',
+  backups: 'long',
   conformance: 'long',
   'high-availability': 'long',
   interop: 'long',

@@ -56,6 +56,7 @@ jobs:
       matrix:
         areas:
           - packages scripts compat
+          - backups
           - e2e
           - high-availability
           - interop

@@ -15,7 +15,7 @@ const WRITES_NAMESPACE = 'kube-public';
 /** A row of one of the CLI's tables, by column heading. */
 type Row = Readonly<Record<string, string | undefined>>;
 
-function parseTable(text: string): readonly Row[] {
+export function parseTable(text: string): readonly Row[] {
   const [headings = [], ...rows] = text
     .trimEnd()
     .split('\n')

@@ -1,15 +1,15 @@
 /**
  * Stand-ins for Docker Hub images, built from Debian's packages. They take the same variables and keep their data in the same directories.
- * They share one layer, and each has its own entrypoint.
+ * The applications share one layer, and each has its own entrypoint.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, rename, stat, writeFile } from 'node:fs/promises';
+import { mkdir, rename, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
-import { debianMirror, ensureDocker } from '../../scripts/programs.ts';
+import { debianMirror, ensureCached, ensureDocker, unpackDebian } from '../../scripts/programs.ts';
 import { runBuild } from '../containers/image-build.ts';
 import { quote } from '../e2e/shell-session.ts';
 
@@ -99,11 +99,38 @@ export async function writeAppImages(dir: string): Promise<string | undefined> {
       TMPDIR: dir,
     },
   });
-  return await archiveOf(base, dir);
+  const Env = ['PATH=/usr/lib/rabbitmq/bin:/usr/sbin:/usr/bin:/sbin:/bin'];
+  const configs = Object.keys(starts).map((name, i) => [name, { Env, Entrypoint: ['sh', `/start/${i}`] }] as const);
+  return await archiveOf(base, dir, Object.fromEntries(configs));
 }
 
-/** Three images of one layer. */
-async function archiveOf(base: string, dir: string): Promise<string> {
+export const POSTGRES_IMAGE = 'naru.test/postgres:17';
+export const POSTGRES_PROGRAMS = '/usr/lib/postgresql/17/bin';
+
+/**
+ * An image with PostgreSQL's programs and a shell, whose user is `postgres`. It has no entrypoint, and is kept in the cache.
+ * @returns its OCI archive, and its root file system @throws Error if it is unavailable
+ */
+export async function ensurePostgresImage(): Promise<{ readonly archive: string; readonly root: string }> {
+  const dir = await ensureCached(`${DEBIAN}-postgres-17`, async (to) => {
+    process.stderr.write('fetching PostgreSQL for the tests…\n');
+    const [root, base] = [join(to, 'root'), join(to, 'base.tar')];
+    await unpackDebian(['postgresql-17', 'busybox-static'], root, DEBIAN, imageArchitecture());
+    const unused = 'usr/lib/*/libLLVM* usr/lib/*/libz3* usr/lib/*/perl* usr/share/doc usr/share/i18n usr/share/locale';
+    await run('sh', ['-ec', `rm -rf ${unused} usr/share/man usr/share/perl*; mkdir -m 1777 tmp`], { cwd: root });
+    for (const each of ['bin', 'lib', 'lib64']) await symlink(`usr/${each}`, join(root, each));
+    await run('chroot', [root, '/usr/bin/busybox', '--install', '-s', '/usr/bin']);
+    await writeFile(join(root, 'etc', 'passwd'), 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n');
+    await run('tar', ['-cf', base, '-C', root, '.']);
+    await archiveOf(base, to, { [POSTGRES_IMAGE]: { Env: [`PATH=${POSTGRES_PROGRAMS}:/usr/bin`], User: '999:999' } });
+    await rm(join(to, 'layout'), { recursive: true });
+  });
+  if (dir === undefined) throw new Error("Debian 13's PostgreSQL is unavailable");
+  return { archive: join(dir, 'images.tar'), root: join(dir, 'root') };
+}
+
+/** Images of one layer. @param configs the OCI configuration of each, by name */
+async function archiveOf(base: string, dir: string, configs: Readonly<Record<string, object>>): Promise<string> {
   const layout = join(dir, 'layout');
   const blobs = join(layout, 'blobs', 'sha256');
   await mkdir(blobs, { recursive: true });
@@ -119,11 +146,10 @@ async function archiveOf(base: string, dir: string): Promise<string> {
   };
   const platform = { architecture: imageArchitecture(), os: 'linux' };
   const manifests: object[] = [];
-  for (const [i, name] of Object.keys(starts).entries()) {
-    const Env = ['PATH=/usr/lib/rabbitmq/bin:/usr/sbin:/usr/bin:/sbin:/bin'];
+  for (const [name, settings] of Object.entries(configs)) {
     const config = await blob(type('config.v1+json'), {
       ...platform,
-      config: { Env, Entrypoint: ['sh', `/start/${i}`] },
+      config: settings,
       rootfs: { type: 'layers', diff_ids: [layer.digest] },
     });
     const mediaType = type('manifest.v1+json');
