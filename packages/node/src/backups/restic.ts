@@ -125,7 +125,7 @@ export async function saveSnapshot(
     if (message.message_type === 'summary') summary = message;
     else tools.onProgress?.(`${Math.floor(100 * (message.percent_done ?? 0))}%`);
   };
-  const args = ['backup', '--json', '--one-file-system', `--host=${host}`, `--tag=${tags.join()}`, '--', name];
+  const args = ['backup', '--json', `--host=${host}`, `--tag=${tags.join()}`, '--', name];
   const unread = await runRestic(repository, args, { ...tools, cwd: dir, onLine }).then(
     () => undefined,
     (error: Error) => {

@@ -26,7 +26,7 @@ export async function watchChanges(
   else await synced;
   const then = marksFiles ? ['-type', 'f', '-exec', 'touch', '-a', '-c', '-h', '{}', '+'] : ['-quit'];
   return async () =>
-    await run('find', ...paths, '-xdev', '-newerct', `@${sinceMs / 1000}`, '-printf', '.', ...then).then(
+    await run('find', ...paths, '-newerct', `@${sinceMs / 1000}`, '-printf', '.', ...then).then(
       (found) => found !== '',
       (error: ProgramError) => {
         // A file has vanished under find.
