@@ -113,13 +113,23 @@ await t.test('a tar archive is taken with the same pause', async (t) => {
   t.match(stderr, /^\S+, \S+: paused for \S+$/mu);
 });
 
-await t.test('a copy that may not pause its pods long enough is reported as not consistent', async (t) => {
+await t.test('hooks run around the copy, and a copy that may not pause long enough is not consistent', async (t) => {
   await cluster.kubectl('annotate', 'pvc', 'log', 'naru.dev/backup-pause-limit=1ms');
-  writeFileSync(join(await pathOf('photos'), 'file'), 'second');
-  t.match(
-    await cluster.naru('backup', '--rotate'),
-    /^default\/table .* new, not consistent: files changed, and a copy takes longer/mu,
+  const photos = await pathOf('photos');
+  const hook = (phase: string, script: string): string =>
+    `${phase}.hook.backup.velero.io/command=${JSON.stringify(['sh', '-c', script, photos])}`;
+  // Later tests restore what the first hook writes, and not what the second does.
+  await cluster.kubectl(
+    'annotate',
+    'pod',
+    'gallery',
+    hook('pre', 'printf second > "$0/file"'),
+    hook('post', 'touch "$0/done"'),
   );
+  const output = await cluster.naru('backup', '--rotate');
+  t.match(output, /^default\/photos .* new, with hooks$/mu);
+  t.same(readdirSync(photos), ['done', 'file']);
+  t.match(output, /^default\/table .* new, not consistent: files changed, and a copy takes longer/mu);
   t.match((await listed()).at(-1), /complete .* default\/log,default\/table$/u);
   await cluster.kubectl('annotate', 'pvc', 'log', 'naru.dev/backup-pause-limit-');
 });
@@ -140,6 +150,7 @@ await t.test('a claim that was deleted and created again gets its data, and move
   await cluster.kubectl('delete', 'pvc', 'photos');
   await apply(claim('photos'));
   await cluster.naru('volume', 'restore', 'default/photos');
+  t.same(readdirSync(await pathOf('photos')), ['file']);
   writeFileSync(join(await pathOf('photos'), 'file'), ' and third', { flag: 'a' });
   t.match(
     await cluster.naru('volume', 'move', 'default/photos', 'node-2'),

@@ -79,6 +79,9 @@ await t.test('the schedule and the user both take consistent backups', async (t)
   });
   t.match(await naru('backup', '--rotate'), paused);
   await naru('backup', 'volumes.tar', '--volumes');
+  await kubectl('annotate', 'pod', 'writer', 'pre.hook.backup.velero.io/command=["touch", "/data/own/dump"]');
+  t.match(await naru('backup', '--rotate'), /default\/data on node-1: .* new, with hooks$/mu);
+  t.match(await kubectl('exec', 'writer', '--', 'ls', '/data/own'), /^dump$/mu);
 });
 
 await t.test(
