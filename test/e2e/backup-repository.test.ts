@@ -1,6 +1,6 @@
 // Backups in a restic repository, on process nodes. test/backups has PostgreSQL, workers, S3 and crashes.
 import { globSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { ProcessCluster, runProgram } from '@naru/testkit';
 import { ensureRestic } from '../../scripts/programs.ts';
@@ -207,6 +207,19 @@ await t.test('a rehearsal sends no backups to the repository', async (t) => {
   await t.rejects(copy.naru('backup', '--list'), /name the repository with --from/u);
 });
 
+await t.test('a retained volume is backed up and restored after its claim is deleted', async (t) => {
+  await cluster.kubectl('delete', 'pod', 'database');
+  const volume = basename(await pathOf('log'));
+  await cluster.kubectl('patch', 'pv', volume, '--patch={"spec": {"persistentVolumeReclaimPolicy": "Retain"}}');
+  const size = await sizeIn('log');
+  await cluster.kubectl('delete', 'pvc', 'log');
+  await cluster.kubectl('wait', `pv/${volume}`, '--for=jsonpath={.status.phase}=Released');
+  await cluster.naru('backup', '--rotate');
+  await using copy = await ProcessCluster.create();
+  await copy.naru('restore', ...source);
+  t.equal(readFileSync(join(copy.dataDir, 'node-1', 'local-volumes', volume, 'file')).length, size);
+});
+
 await t.test('a damaged repository fails the check, and then keeps all its backups', async (t) => {
   const [pack = ''] = globSync(join(repository, 'volumes', 'data', '*', '*'));
   const damaged = readFileSync(pack).fill(0, 0, 16);
@@ -214,7 +227,6 @@ await t.test('a damaged repository fails the check, and then keeps all its backu
   writeFileSync(pack, damaged);
   const file = join(cluster.dataDir, 'backups.json');
   writeFileSync(file, JSON.stringify({ ...(JSON.parse(readFileSync(file, 'utf8')) as object), lastCheck: undefined }));
-  await cluster.kubectl('delete', 'pod', 'database');
   await t.rejects(cluster.naru('backup', '--rotate'), /restic check failed on \S+volumes/u);
   t.equal((await listed()).length, 4);
   const holders = await runProgram('grep', ['-rlI', PASSWORD, cluster.dataDir], { allowFailure: true });

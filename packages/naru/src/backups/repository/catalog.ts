@@ -16,7 +16,7 @@ import { VOLUME_NAME } from '../../spec/data-dir-layout.ts';
 export const ARCHIVE_NAME = 'cluster.tar';
 
 export interface SavedVolume {
-  /** As NAMESPACE/NAME. */
+  /** As NAMESPACE/NAME. A retained volume without a claim has its own name here. */
   readonly claim: string;
   readonly volume: string;
   readonly snapshot?: { readonly id: string; readonly bytes: number; readonly isConsistent: boolean } | undefined;

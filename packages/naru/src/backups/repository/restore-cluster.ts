@@ -8,7 +8,6 @@ import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { installVolume, runRestic, type Tools } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
 import { formatBytes, type CommandContext } from '../../base/terminal.ts';
-import { boundClaims } from '../../health/claims.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { isOwnAddress } from '../../machine/restored-cluster.ts';
 import type { BackupOptions, RepositoryOptions } from '../../spec/options.ts';
@@ -92,7 +91,7 @@ export async function findLostNodes(
 ): Promise<readonly NodeRemoval[]> {
   const local = localNodesOf(controlPlane);
   const [heir] = local.keys();
-  const holders = boundClaims(volumes.filter(isLocalVolume)).flatMap(({ node }) => node ?? []);
+  const holders = volumes.filter(isLocalVolume).flatMap((volume) => nodeOfVolume(volume) ?? []);
   const others = [...new Set(holders)].filter((name) => !local.has(name));
   const unknown = named?.find((name) => !others.includes(name));
   if (unknown !== undefined)
@@ -151,7 +150,7 @@ export async function restoreSavedVolumes(
   context: CommandContext,
 ): Promise<void> {
   const local = localNodesOf(controlPlane);
-  const nodeOf = new Map(boundClaims(volumes).map(({ volume, node }) => [volume.metadata.name, node]));
+  const nodeOf = new Map(volumes.map((volume) => [volume.metadata.name, nodeOfVolume(volume)]));
   await createDiskVolumes(controlPlane.options);
   const own = { ...toolsOf(controlPlane, context), cacheDir: repositories.tools.cacheDir };
   for (const saved of backup.volumes) {

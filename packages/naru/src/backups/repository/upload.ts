@@ -1,6 +1,6 @@
 /** Saves one backup in the repository: first the volumes of all machines, and then the archive that refers to them. */
 import { hostname } from 'node:os';
-import { backupAnnotations, isLocalVolume, persistentVolumes, type PersistentVolume } from '@naru/api';
+import { backupAnnotations, isLocalVolume, nodeOfVolume, persistentVolumes, type PersistentVolume } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { requireWhole, saveSnapshot, type Pass } from '@naru/node/backups';
@@ -82,6 +82,17 @@ const explain = (message: string): string =>
     ? `${message}; each machine with volumes must reach the repository`
     : message;
 
+/** The volumes whose claims are gone, and whose data is to be kept. Each stands under its own name, with its own annotations. */
+function retainedVolumes(volumes: readonly PersistentVolume[]): readonly AnnotatedClaim[] {
+  const bound = new Set(boundClaims(volumes).map(({ volume }) => volume));
+  return volumes
+    .filter((volume) => !bound.has(volume) && volume.spec?.persistentVolumeReclaimPolicy !== 'Delete')
+    .map((volume) => {
+      const { name = '', annotations = {} } = volume.metadata;
+      return { name, volume, node: nodeOfVolume(volume), annotations };
+    });
+}
+
 /** One claim's failure does not stop the others. @returns the saved volumes, and a line for each failure */
 async function saveVolumes(
   volumes: readonly PersistentVolume[],
@@ -94,7 +105,8 @@ async function saveVolumes(
   const failures = new Map<string, readonly string[]>();
   const fail = (claims: readonly AnnotatedClaim[], message: string): void =>
     void failures.set(message, [...(failures.get(message) ?? []), ...claims.map(({ name }) => name)]);
-  const wanted = (await withAnnotations(client, boundClaims(local))).filter((claim) => {
+  const retained = retainedVolumes(local);
+  const wanted = [...(await withAnnotations(client, boundClaims(local))), ...retained].filter((claim) => {
     const choice = claim.annotations[backupAnnotations.enabled] ?? 'true';
     if (choice === 'false') saved.push({ claim: claim.name, volume: volumeNameOf(claim) });
     else if (choice !== 'true') fail([claim], `the annotation ${backupAnnotations.enabled} must be "true" or "false"`);
@@ -106,7 +118,8 @@ async function saveVolumes(
     } catch (error) {
       context.signal.throwIfAborted();
       // A claim that was deleted meanwhile, such as a Job's, needs no backup.
-      if ((await withAnnotations(client, group)).length > 0) fail(group, explain(messageOf(error)));
+      const isRetained = group.some((each) => retained.includes(each));
+      if (isRetained || (await withAnnotations(client, group)).length > 0) fail(group, explain(messageOf(error)));
     }
   return { saved, failures: Array.from(failures, ([message, claims]) => `${claims.join(', ')}: ${message}`) };
 }
