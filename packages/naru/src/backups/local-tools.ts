@@ -5,10 +5,10 @@ import { dirname, join } from 'node:path';
 import { localVolumeDirectories } from '@naru/api';
 import { volumeCalls, type Tools, type VolumeCalls } from '@naru/node/backups';
 import type { CommandContext } from '../base/terminal.ts';
+import { localNodesOf } from '../health/claims.ts';
 import type { ControlPlane } from '../machine/machine.ts';
 import { namespacesToEnter } from '../places/rootless/rootless-place.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import { flagValue } from '../spec/process-spec.ts';
 import { diskVolumesOf } from '../state/volume-directories.ts';
 import type { NodeSession } from './node-session.ts';
 
@@ -31,14 +31,6 @@ export function withProgress(tools: Tools, subject: string, { print }: CommandCo
   };
   return { ...tools, onProgress };
 }
-
-/** The root directories of this machine's kubelets, by their nodes. Hollow nodes have no data. */
-export const localNodesOf = ({ nodes, processes }: ControlPlane): ReadonlyMap<string, string> =>
-  new Map(
-    processes
-      .filter(({ role }) => role === 'kubelet' && nodes.pods !== 'simulated')
-      .map(({ node = '', args }) => [node, flagValue(args, 'root-dir') ?? '']),
-  );
 
 /** The directory in which the kubelet of a local node looks for a volume. @throws Error if its disk is not mounted */
 export async function locateVolume(controlPlane: ControlPlane, node: string, volume: string): Promise<string> {

@@ -14,13 +14,13 @@ import { BULK_TIMEOUT_MS, ProgramError, runProgram, streamProgram } from '@naru/
 import { emptyStaging, installVolume, watchChanges, type Tools } from '@naru/node/backups';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
-import { boundClaims } from '../health/claims.ts';
+import { boundClaims, localNodesOf } from '../health/claims.ts';
 import type { ControlPlane } from '../machine/machine.ts';
 import type { ClusterOptions } from '../spec/options.ts';
 import { adminClient } from '../state/admin-client.ts';
 import { createDiskVolumes, diskVolumesOf, volumesIn } from '../state/volume-directories.ts';
 import { readVolumes, type ArchivedVolume } from './backup-archive.ts';
-import { localNodesOf, toolsOf } from './local-tools.ts';
+import { toolsOf } from './local-tools.ts';
 import { NodeSession } from './node-session.ts';
 import {
   CHANGED,

@@ -120,7 +120,7 @@ export class VolumeHold {
     if (hasExpired) return { method, problem: `the last copy took longer than ${this.#limit}` };
     if (!hasChanged) return { method };
     if (this.#whyNotPaused !== undefined) return { method, problem: `files changed, and ${this.#whyNotPaused}` };
-    // A pod with a hook runs on, and the hook answers for its files.
+    // A pod with a hook keeps running, and the hook is responsible for its consistency.
     return hasHooks ? { method } : { method, problem: CHANGED };
   }
 

@@ -175,8 +175,9 @@ A running cluster also takes backups on a schedule; see --backup-to in \`naru up
   words: [0, 1],
   async run({ words: [name], values, context, backend, usageError }) {
     const named = parseRepositoryFlags('from', values, context.cwd);
-    if (values.list && (name !== undefined || values.rotate))
-      throw new UsageError('--list cannot be used with FILE or --rotate');
+    const takesBackup = [values.rotate, values.full, values.volumes, values['disable-auth'], values.format === 'etcd'];
+    if (values.list && (name !== undefined || takesBackup.includes(true)))
+      throw new UsageError('--list cannot be used with FILE, or with the flags for taking a backup');
     if (values.list) return await (await backend()).listBackups(named);
     if (Object.keys(named).length > 0) throw new UsageError('--from and --backup-credentials require --list');
     if (name === undefined && !values.rotate) throw usageError();

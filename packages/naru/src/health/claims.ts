@@ -25,28 +25,35 @@ export function boundClaims(volumes: readonly PersistentVolume[]): readonly Clai
     .toSorted((a, b) => a.name.localeCompare(b.name, 'en'));
 }
 
+/** The root directories of this machine's kubelets, by their nodes. Hollow nodes have no data. */
+export const localNodesOf = ({ nodes, processes }: ControlPlane): ReadonlyMap<string, string> =>
+  new Map(
+    processes
+      .filter(({ role }) => role === 'kubelet' && nodes.pods !== 'simulated')
+      .map(({ node = '', args }) => [node, flagValue(args, 'root-dir') ?? '']),
+  );
+
 /** Sorts out the claims of the default StorageClass that have no data on this machine. Hollow nodes never have any. */
 export function claimsWithoutData(
   volumes: readonly PersistentVolume[],
-  { options, nodes, processes }: ControlPlane,
+  controlPlane: ControlPlane,
 ): {
   /** Those on this machine's nodes, each with the directory that is missing. */
   readonly lost: readonly (Claim & { readonly path: string })[];
   /** Those on other nodes. */
   readonly elsewhere: readonly Claim[];
 } {
+  const { options, nodes } = controlPlane;
   const claims = nodes.pods === 'simulated' ? [] : boundClaims(volumes).filter(({ volume }) => isLocalVolume(volume));
-  const roots = new Map(
-    processes.filter(({ role }) => role === 'kubelet').map(({ node, args }) => [node, flagValue(args, 'root-dir')]),
-  );
+  const roots = localNodesOf(controlPlane);
   const lost = claims.flatMap((claim) => {
-    const root = roots.get(claim.node);
+    const root = roots.get(claim.node ?? '');
     if (root === undefined) return [];
     const dirs = [diskVolumesOf(options) ?? [], join(root, localVolumeDirectories.inRootDir)].flat();
     const paths = dirs.map((dir) => join(dir, claim.volume.metadata.name ?? ''));
     return paths.some((path) => existsSync(path)) ? [] : { ...claim, path: paths[0] ?? '' };
   });
-  return { lost, elsewhere: claims.filter(({ node }) => !roots.has(node)) };
+  return { lost, elsewhere: claims.filter(({ node = '' }) => !roots.has(node)) };
 }
 
 /** Nothing if there are none. @param namedMax the most claims to name */

@@ -12,7 +12,7 @@ export interface NodeRemoval {
   readonly address: string;
   readonly droppedAtMs: number;
   /** Set if the machine is lost, and a restore has put its volumes on this node. */
-  readonly heir?: string | undefined;
+  readonly replacement?: string | undefined;
   /** Why the last attempt failed. */
   readonly failure?: string;
 }

@@ -163,7 +163,7 @@ export const nodeRemovalsFileSchema = named(
   record({
     nodes: array(
       object(
-        { name: nonEmptyString, address: string, droppedAtMs: number, failure: string, heir: nonEmptyString },
+        { name: nonEmptyString, address: string, droppedAtMs: number, failure: string, replacement: nonEmptyString },
         { required: ['name', 'address', 'droppedAtMs'], additionalProperties: true },
       ),
     ),

@@ -8,6 +8,7 @@ import type { SnapshotContents } from '@naru/embedded/stored-data';
 import { installVolume, runRestic, type Tools } from '@naru/node/backups';
 import { RefusedError } from '../../base/errors.ts';
 import { formatBytes, type CommandContext } from '../../base/terminal.ts';
+import { localNodesOf } from '../../health/claims.ts';
 import type { ControlPlane } from '../../machine/machine.ts';
 import { isOwnAddress } from '../../machine/restored-cluster.ts';
 import type { BackupOptions, RepositoryOptions } from '../../spec/options.ts';
@@ -15,7 +16,7 @@ import type { NodeRemoval } from '../../state/node-removals.ts';
 import { createDiskVolumes } from '../../state/volume-directories.ts';
 import { withTemporaryFile } from '../../store/take-backup.ts';
 import { clusterIdOf, readKeys } from '../cluster-keys.ts';
-import { localCalls, localNodesOf, locateVolume, toolsOf, withProgress } from '../local-tools.ts';
+import { localCalls, locateVolume, toolsOf, withProgress } from '../local-tools.ts';
 import { answers } from '../pool-conflict.ts';
 import { ARCHIVE_NAME, chooseBackup, formatCatalog, readCatalog, type Backup, type SavedVolume } from './catalog.ts';
 import { openRepositories, type Repositories } from './repositories.ts';
@@ -83,14 +84,14 @@ async function isGone(node: Node | undefined): Promise<boolean> {
   return address === '' || !port || isOwnAddress(address) || !(await answers(address, port));
 }
 
-/** The other machines' nodes that have volumes and are gone. This machine's first node is their heir. @throws UsageError */
+/** The other machines' nodes that have volumes and are gone. This machine's first node replaces them. @throws UsageError */
 export async function findLostNodes(
   { volumes, nodes }: SnapshotContents,
   controlPlane: ControlPlane,
   { named, isCopy }: { readonly named: readonly string[] | undefined; readonly isCopy: boolean },
 ): Promise<readonly NodeRemoval[]> {
   const local = localNodesOf(controlPlane);
-  const [heir] = local.keys();
+  const [replacement] = local.keys();
   const holders = volumes.filter(isLocalVolume).flatMap((volume) => nodeOfVolume(volume) ?? []);
   const others = [...new Set(holders)].filter((name) => !local.has(name));
   const unknown = named?.find((name) => !others.includes(name));
@@ -100,20 +101,22 @@ export async function findLostNodes(
     );
   const removals = others.map(async (name) => {
     const node = nodes.find(({ metadata }) => metadata.name === name);
-    const isLost = heir !== undefined && (named?.includes(name) ?? (isCopy || (await isGone(node))));
-    return isLost ? { name, address: addressOf(node), droppedAtMs: Date.now(), heir } : [];
+    const isLost = replacement !== undefined && (named?.includes(name) ?? (isCopy || (await isGone(node))));
+    return isLost ? { name, address: addressOf(node), droppedAtMs: Date.now(), replacement } : [];
   });
   return (await Promise.all(removals)).flat();
 }
 
 /** The volumes as they are once the supervisor has removed the lost nodes. */
-export function withHeirs(
+export function withReassignedVolumes(
   volumes: SnapshotContents['volumes'],
   lost: readonly NodeRemoval[],
 ): SnapshotContents['volumes'] {
   return volumes.map((volume) => {
-    const heir = lost.find(({ name }) => isLocalVolume(volume) && name === nodeOfVolume(volume))?.heir;
-    return heir === undefined ? volume : { ...volume, spec: { ...volume.spec, nodeAffinity: volumeOnNode(heir) } };
+    const replacement = lost.find(({ name }) => isLocalVolume(volume) && name === nodeOfVolume(volume))?.replacement;
+    return replacement === undefined
+      ? volume
+      : { ...volume, spec: { ...volume.spec, nodeAffinity: volumeOnNode(replacement) } };
   });
 }
 
@@ -158,9 +161,12 @@ export async function restoreSavedVolumes(
     if (!local.has(node)) continue;
     const tools = withProgress(own, saved.claim, context);
     const line = await restoreVolume(saved, { controlPlane, repositories, node, tools }).catch((cause: unknown) => {
-      throw new RefusedError(`failed to restore ${saved.claim}: ${messageOf(cause)}\nRun the command again to go on.`, {
-        cause,
-      });
+      throw new RefusedError(
+        `failed to restore ${saved.claim}: ${messageOf(cause)}\nRun the command again to continue.`,
+        {
+          cause,
+        },
+      );
     });
     context.print(line);
   }

@@ -10,7 +10,7 @@ import {
   fetchBackup,
   findLostNodes,
   restoreSavedVolumes,
-  withHeirs,
+  withReassignedVolumes,
   type FetchedBackup,
 } from '../../backups/repository/restore-cluster.ts';
 import { parseCluster, planRestore, type RestorePlan } from '../../backups/restore-plan.ts';
@@ -122,7 +122,8 @@ async function lostNodes(
   const contents = await inspectSnapshot(snapshot, parseCluster(backup?.options, context.dataDir), backup?.files);
   const isCopy = force && plan?.formerAddress !== undefined;
   const lost = await findLostNodes(contents, controlPlane, { named: source.lostNodes, isCopy });
-  for (const { name, heir } of lost) context.print(`node ${name} counts as lost, so its volumes come back on ${heir}`);
+  for (const { name, replacement } of lost)
+    context.print(`node ${name} counts as lost, so its volumes come back on ${replacement}`);
   return lost;
 }
 
@@ -132,7 +133,10 @@ function adoptBackups({ request, origin }: Restore, saved: BackupOptions | undef
   const { repository, credentials } = backups ?? {};
   if (repository === undefined) return { backups, notes: [] };
   if (!request.force)
-    return { backups, notes: [`Scheduled backups go on to ${repository}, with the credentials in ${credentials}.`] };
+    return {
+      backups,
+      notes: [`Scheduled backups will be sent to ${repository}, with the credentials in ${credentials}.`],
+    };
   return {
     backups: { ...backups, repository: undefined, credentials: undefined },
     notes: [
@@ -170,10 +174,10 @@ async function install(restoring: Restore, context: CommandContext): Promise<boo
     if (adoptsOptions) await createDiskVolumes(options);
     await controlPlane.nodes.openHost(context).adoptVolumes?.();
     const contents = await inspectSnapshot(snapshot, controlPlane);
-    const volumes = withHeirs(contents.volumes, lost);
+    const volumes = withReassignedVolumes(contents.volumes, lost);
     if (typeof origin !== 'string') await restoreSavedVolumes(origin, { controlPlane, volumes }, context);
     else if (backup?.volumes !== undefined) await restoreVolumes(origin, controlPlane, context);
-    const dropped = (await readNodeRemovals(dataDir)).filter(({ heir }) => heir === undefined);
+    const dropped = (await readNodeRemovals(dataDir)).filter(({ replacement }) => replacement === undefined);
     await saveNodeRemovals(dataDir, [...dropped, ...lost]);
     notes.push(...describeClaims({ volumes }, controlPlane));
     leavesPool = await mustLeavePool(plan, contents, request);

@@ -7,7 +7,7 @@ import type { ControlPlane } from '../../../machine/machine.ts';
 import { registeredNodes } from '../../../spec/process-spec.ts';
 import { adminClient } from '../../../state/admin-client.ts';
 import { readNodeRemovals, saveNodeRemovals, type NodeRemoval } from '../../../state/node-removals.ts';
-import { bequeathVolumes, removeNode, syncCordon } from './remove-node.ts';
+import { reassignVolumes, removeNode, syncCordon } from './remove-node.ts';
 import { VolumeReclaimer } from './volume-reclaimer.ts';
 
 /** The longest time by which the removal delays a start. */
@@ -106,15 +106,15 @@ export class NodeRemover implements AsyncDisposable {
     // All are cordoned first, so that no pod moves from one dropped node to another.
     const cordoned = new Map<string, Stored<Node>>();
     await this.#forEachPending(async (removal) => {
-      await bequeathVolumes(client, removal, signal);
+      await reassignVolumes(client, removal, signal);
       const node = await syncCordon(client, removal, { isBack: running.has(removal.name), signal });
       if (node === undefined) this.#pending.delete(removal.name);
       else cordoned.set(removal.name, node);
     });
-    await this.#forEachPending(async ({ name, heir }) => {
+    await this.#forEachPending(async ({ name, replacement }) => {
       const node = cordoned.get(name);
       if (node === undefined) return;
-      await removeNode(client, node, signal, { isLost: heir !== undefined });
+      await removeNode(client, node, signal, { isLost: replacement !== undefined });
       this.#pending.delete(name);
       this.#removed.push(name);
     });

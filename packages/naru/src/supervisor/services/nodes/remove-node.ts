@@ -46,9 +46,13 @@ export async function syncCordon(
 }
 
 /** Points the volumes of a lost node at the node on which they were restored. */
-export async function bequeathVolumes(client: Client, { name, heir }: NodeRemoval, signal: AbortSignal): Promise<void> {
-  if (heir === undefined) return;
-  const patch = { spec: { nodeAffinity: volumeOnNode(heir) } };
+export async function reassignVolumes(
+  client: Client,
+  { name, replacement }: NodeRemoval,
+  signal: AbortSignal,
+): Promise<void> {
+  if (replacement === undefined) return;
+  const patch = { spec: { nodeAffinity: volumeOnNode(replacement) } };
   for (const volume of (await listAll(client, persistentVolumes, { signal })).items)
     if (isLocalVolume(volume) && nodeOfVolume(volume) === name)
       await unlessGone(client.patch(persistentVolumes, volume.metadata.name, 'merge', patch, { signal }));
