@@ -3,8 +3,8 @@ import { attempt, keyOf, parseGoDurationMs, type Pod } from '@naru/api';
 import { messageOf } from '@naru/component';
 import type { RuntimeService } from '../runtime-service.ts';
 
-/** Velero's default. */
-const TIMEOUT = '30s';
+/** Velero's default. As there, it also replaces a timeout that is zero or invalid. */
+const TIMEOUT_MS = 30_000;
 const prefixes = {
   pre: ['pre.hook.backup.velero.io', 'hook.backup.velero.io'],
   post: ['post.hook.backup.velero.io'],
@@ -32,9 +32,7 @@ function hookOf(pod: Pod, phase: Phase, idOf: (container: string) => string | un
   const command: unknown = text.startsWith('[') ? attempt(() => JSON.parse(text) as unknown) : [text];
   if (!Array.isArray(command) || command.length === 0 || !command.every((each) => typeof each === 'string'))
     throw invalid('command', 'a program, or a JSON array of strings');
-  const timeoutMs = parseGoDurationMs(read('timeout', TIMEOUT)) ?? 0;
-  if (timeoutMs <= 0) throw invalid('timeout', 'a duration, such as 3m');
-  if (!['Fail', 'Continue'].includes(read('on-error', 'Fail'))) throw invalid('on-error', 'Fail or Continue');
+  const timeoutMs = Math.max(0, parseGoDurationMs(read('timeout')) ?? 0) || TIMEOUT_MS;
   const container = read('container', pod.spec?.containers[0]?.name);
   const containerId = idOf(container);
   if (containerId === undefined && !pod.spec?.containers.some(({ name }) => name === container))

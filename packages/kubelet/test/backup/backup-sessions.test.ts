@@ -99,6 +99,15 @@ await t.test('pods with hooks run them once, and the others that may write are p
   t.same([ran, suspended.size], [['hooked ["/bin/done"] 30s'], 0]);
 });
 
+await t.test('as in Velero, a hook with a zero or invalid timeout runs with the default', async (t) => {
+  const pods = ['0s', '90'].map((timeout) =>
+    podOf(timeout, { [`${PRE}/command`]: 'dump', [`${PRE}/timeout`]: timeout }),
+  );
+  const { call, ran } = await startNode(t, pods);
+  await call('runHooks', { claims });
+  t.same(ran, ['0s ["dump"] 30s', '90 ["dump"] 30s']);
+});
+
 await t.test('a pause ends by itself at its limit', async (t) => {
   const { call, suspended, isRunning } = await startNode(t, [podOf('writer')]);
   await call('runHooks', { claims });
@@ -131,8 +140,7 @@ await t.test('a new kubelet resumes the pods of a killed one, and runs their pos
 for (const [annotations, message] of [
   [{ [`${PRE}/command`]: 'false' }, /^the pre-backup hook of pod ns\/p exited with 1$/u],
   [{ [`${PRE}/command`]: '["a", 1]' }, /velero.io\/command must be a program, or a JSON array/u],
-  [{ [`${PRE}/command`]: 'a', [`${PRE}/timeout`]: '30' }, /timeout must be a duration/u],
-  [{ [`${PRE}/command`]: 'a', [`${PRE}/on-error`]: 'Ignore' }, /on-error must be Fail or Continue/u],
+  [{ [`${PRE}/command`]: 'false', [`${PRE}/on-error`]: 'Ignore' }, /exited with 1$/u],
   [{ [`${POST}/command`]: 'a', [`${POST}/container`]: 'typo' }, /container must be the name of a container/u],
 ] as const)
   await t.test(`a hook fails the backup: ${JSON.stringify(Object.values(annotations))}`, async (t) => {
