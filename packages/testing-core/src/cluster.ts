@@ -130,6 +130,13 @@ export interface DeleteOptions extends NamespaceOptions {
   readonly gracePeriodSeconds?: number | undefined;
 }
 
+export interface PatchOptions extends NamespaceOptions {
+  /** As in `kubectl patch`. `strategic` works only for built-in kinds. Default: `json` for an array, and otherwise `merge`. */
+  readonly type?: 'merge' | 'strategic' | 'json' | undefined;
+  /** Such as `scale`. */
+  readonly subresource?: string | undefined;
+}
+
 export interface WaitOptions extends NamespaceOptions {
   /** Real time, in milliseconds or as a duration such as `2m`. Default: 30 s, as in `kubectl wait`. */
   readonly timeout?: number | string | undefined;
@@ -220,11 +227,15 @@ export interface Cluster {
   get<T = ClusterObject>(reference: ObjectReference, options?: NamespaceOptions): Promise<T>;
   /** Lists the objects of a kind, such as `Pod` or `ferries.example.com`. */
   list<T = ClusterObject>(kind: string, options?: ListOptions): Promise<T[]>;
+  /** Changes some fields of an object. In a merge patch, `null` removes a field. @returns the changed object */
+  patch<T = ClusterObject>(reference: ObjectReference, patch: object, options?: PatchOptions): Promise<T>;
+  /** Merges fields into an object's status, as its controller would. @returns the changed object */
+  patchStatus<T = ClusterObject>(reference: ObjectReference, status: object, options?: NamespaceOptions): Promise<T>;
   /** Requests an object's deletion. It does not wait for finalizers or a grace period; `waitForDeletion` does. */
   delete(reference: ObjectReference, options?: DeleteOptions): Promise<void>;
   /**
-   * Watches an object until it exists and the predicate returns a truthy value. A predicate that throws counts as false. After the
-   * timeout, it rejects with the last state of the object and its events.
+   * Watches an object until it exists and the predicate holds: it returns a truthy value or, if it only asserts, does not throw.
+   * After the timeout, it rejects with the last error, the last state of the object, and its events.
    * @returns the object that satisfied the predicate
    */
   waitFor<T = ClusterObject>(

@@ -1,7 +1,8 @@
 /** The methods of a cluster that read and write objects. They turn their arguments into values that can be sent to the worker. */
 import type { Cluster, Manifests, ObjectReference, WaitOptions } from '@naru/testing-core';
-import { callable, checkValue } from '@naru/testing-core/calls';
+import { callable, checkValue, record } from '@naru/testing-core/calls';
 import type { ManifestSource } from '@naru/testing-core/worker';
+import { isAssertion } from './assertion.ts';
 import type { ClusterConnection } from './worker/calls.ts';
 
 function sourcesOf(manifests: Manifests): ManifestSource[] {
@@ -27,12 +28,24 @@ export function cloneableReference(reference: ObjectReference): ObjectReference 
 
 export function objectMethods(
   connection: ClusterConnection,
-): Pick<Cluster, 'apply' | 'get' | 'list' | 'delete' | 'waitFor' | 'waitForDeletion'> {
+): Pick<Cluster, 'apply' | 'get' | 'list' | 'patch' | 'patchStatus' | 'delete' | 'waitFor' | 'waitForDeletion'> {
   return {
     apply: async (manifests, options = {}) => (await connection.call('apply', sourcesOf(manifests), options)) as never,
     get: async (reference, options = {}) =>
       (await connection.call('get', cloneableReference(reference), options)) as never,
     list: async (kind, options = {}) => (await connection.call('list', kind, options)) as never,
+    async patch(reference, patch, options = {}) {
+      checkValue('the patch', patch, {
+        expected: 'an object, or an array of JSON Patch operations',
+        accepts: (value) => typeof value === 'object' && value !== null,
+      });
+      return (await connection.call('patch', cloneableReference(reference), JSON.stringify(patch), options)) as never;
+    },
+    async patchStatus(reference, status, options = {}) {
+      checkValue('the status', status, record);
+      const json = JSON.stringify({ status });
+      return (await connection.call('patchStatus', cloneableReference(reference), json, options)) as never;
+    },
     delete: async (reference, options = {}) => await connection.call('delete', cloneableReference(reference), options),
     async waitFor<T>(
       reference: ObjectReference,
@@ -40,7 +53,11 @@ export function objectMethods(
       options: WaitOptions = {},
     ) {
       checkValue('the predicate', predicate, callable);
-      const callback = connection.register(async (object: unknown) => Boolean(await predicate(object as T)));
+      const onlyAsserts = isAssertion(predicate);
+      const callback = connection.register(async (object: unknown) => {
+        const result = await predicate(object as T);
+        return result === undefined ? onlyAsserts || undefined : Boolean(result);
+      });
       try {
         return (await connection.call('waitFor', cloneableReference(reference), callback, options)) as T;
       } finally {

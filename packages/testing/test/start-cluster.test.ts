@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -240,6 +241,56 @@ await t.test('a timeout describes the object and its events', slow, async (t) =>
   t.equal(missing.message, 'timed out after 1 ms waiting for Node/missing\nThe object does not exist.');
   t.match(stuck.message, /phase: Pending/u);
   t.match(undeleted.message, /waiting for the deletion of Pod\/homeless/u);
+});
+
+await t.test('waitFor takes assertions, and keeps waiting for a field that is still undefined', async (t) => {
+  await cluster.apply(configMap('asserted', { state: 'waiting' }));
+  const seen = Promise.withResolvers<void>();
+  const waits = [
+    cluster.waitFor('cm/asserted', ({ data }) => {
+      seen.resolve();
+      assert.equal(data.state, 'ready');
+    }),
+    cluster.waitFor('cm/asserted', ({ data }) => assert.equal(data.state, 'ready')),
+    cluster.waitFor('cm/asserted', ({ data }) => data.extra),
+    cluster.waitFor('cm/asserted', ({ data }) => {
+      assert.ok(data.state);
+      return data.extra;
+    }),
+  ];
+  await seen.promise;
+  await t.rejects(
+    cluster.waitFor('cm/asserted', ({ data }) => data.extra, { timeout: 200 }),
+    { message: /\nThe predicate returned undefined\./u },
+  );
+  const data = { state: 'ready', extra: 'yes' };
+  await cluster.apply(configMap('asserted', data));
+  for (const each of await Promise.all(waits)) t.strictSame(each['data'], data);
+  await t.resolves(
+    cluster.waitFor('cm/asserted', async ({ metadata }) => {
+      assert.equal(await Promise.resolve(metadata.name), 'asserted');
+    }),
+    'an assertion that passes at once',
+  );
+});
+
+await t.test('patch changes an object, and patchStatus its status', async (t) => {
+  await cluster.apply(configMap('patched', { a: '1', b: '2' }));
+  t.strictSame((await cluster.patch('cm/patched', { data: { a: null, c: '3' } }))['data'], { b: '2', c: '3' });
+  t.strictSame((await cluster.patch('cm/patched', [{ op: 'remove', path: '/data/b' }]))['data'], { c: '3' });
+  const spec = { type: 'LoadBalancer', ports: [{ name: 'a', port: 80 }] };
+  await cluster.apply({ apiVersion: 'v1', kind: 'Service', metadata: { name: 'patched' }, spec });
+  const ports = [{ name: 'b', port: 81 }];
+  t.equal((await cluster.patch('svc/patched', { spec: { ports } }, { type: 'strategic' })).spec.ports.length, 2);
+  const conditions = [
+    { type: 'Checked', status: 'True', reason: 'Test', message: '', lastTransitionTime: '2026-01-01T00:00:00Z' },
+  ];
+  await cluster.patchStatus('svc/patched', { conditions });
+  t.strictSame((await cluster.get('svc/patched')).status.conditions, conditions);
+  await t.rejects(cluster.patchStatus('cm/patched', {}), { message: 'the kind ConfigMap has no subresource "status"' });
+  await t.rejects(cluster.patchStatus('svc/absent', {}), { message: /"absent" not found/u });
+  await t.rejects(cluster.patch('cm/patched', 'a' as never), { message: /^the patch must be an object/u });
+  await cluster.delete('svc/patched');
 });
 
 await t.test('delete collects dependents, and waitForDeletion notices a replacement', async (t) => {

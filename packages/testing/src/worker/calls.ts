@@ -9,7 +9,7 @@ import { checkValue, text, type Connection } from '@naru/testing-core/calls';
 import { embeddedOf, kubeconfigFor, processesOf, webhookCertificate } from '@naru/testing-core/worker';
 import { apply } from './apply.ts';
 import { failPod } from './fail-pod.ts';
-import { deleteObject, getObject, listObjects } from './objects.ts';
+import { deleteObject, getObject, listObjects, patchObject, patchStatus } from './objects.ts';
 import { advance, attach, settle, sharedClockOf } from './time.ts';
 import { waitFor, waitForDeletion } from './wait.ts';
 
@@ -24,6 +24,8 @@ export const calls = {
   apply,
   get: retrying(getObject),
   list: retrying(listObjects),
+  patch: retrying(patchObject),
+  patchStatus: retrying(patchStatus),
   delete: retrying(deleteObject),
   waitFor,
   waitForDeletion,

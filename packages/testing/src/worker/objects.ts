@@ -1,5 +1,5 @@
-/** Resolves references to objects, and reads and deletes objects. */
-import type { Resource } from '@naru/api';
+/** Resolves references to objects, and reads, patches and deletes objects. */
+import { isNotFound, type Resource } from '@naru/api';
 import { listAll } from '@naru/client';
 import {
   ClusterError,
@@ -7,6 +7,7 @@ import {
   type ListOptions,
   type NamespaceOptions,
   type ObjectReference,
+  type PatchOptions,
 } from '@naru/testing-core';
 import { boolean, checkOptions, checkValue, integer, oneOf, text, type Rule } from '@naru/testing-core/calls';
 import { isBlank, type CallContext } from '@naru/testing-core/worker';
@@ -89,6 +90,37 @@ export async function listObjects(context: CallContext, kind: string, options: L
   const resource = await context.discovery.byName(kind);
   const namespace = allNamespaces ? undefined : chooseNamespace(resource, undefined, options);
   return plainJson((await listAll(context.client, resource, { namespace, labelSelector, fieldSelector })).items);
+}
+
+export async function patchObject(
+  context: CallContext,
+  reference: ObjectReference,
+  json: string,
+  options: PatchOptions,
+): Promise<object> {
+  checkOptions(options, { namespace: text, type: oneOf(['merge', 'strategic', 'json']), subresource: text });
+  const { client } = context;
+  const { resource, name, namespace } = await resolveReference(context, reference, options);
+  const patch: unknown = JSON.parse(json);
+  const { type = Array.isArray(patch) ? 'json' : 'merge', subresource = '' } = options;
+  try {
+    return plainJson(await client.patch(resource, name, type, patch, { namespace, subresource }));
+  } catch (error) {
+    if (subresource === '' || !isNotFound(error)) throw error;
+    // The API server gives the same answer for a missing object and a missing subresource.
+    await client.get(resource, name, { namespace });
+    throw new ClusterError(`the kind ${resource.kind} has no subresource "${subresource}"`);
+  }
+}
+
+export async function patchStatus(
+  context: CallContext,
+  reference: ObjectReference,
+  json: string,
+  options: NamespaceOptions,
+): Promise<object> {
+  checkOptions(options, { namespace: text });
+  return await patchObject(context, reference, json, { ...options, subresource: 'status' });
 }
 
 export async function deleteObject(

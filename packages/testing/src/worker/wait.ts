@@ -11,6 +11,7 @@ import { plainJson, resolveReference, type Target } from './objects.ts';
 const RETRY_MS = 100;
 /** How long after the timeout the first check may finish, so that a short timeout still looks at the object once. */
 const FIRST_CHECK_MS = 5000;
+const RETURNED_UNDEFINED = 'The predicate returned undefined. If it only asserts, end it with `return true`.';
 
 /** Whether a later request may succeed: the server or the store is unavailable, or the watch is too old. */
 const isTransient = (error: unknown): boolean =>
@@ -25,8 +26,8 @@ interface Wait {
   readonly goal: (subject: string) => string;
   /** Is called with each state of the object in turn; undefined means that it does not exist. */
   readonly isDone: (object: Stored | undefined, target: Target) => boolean | Promise<boolean>;
-  /** The error of the last check, if it failed. */
-  readonly checkError?: () => Error | undefined;
+  /** Why the last check did not pass, unless it simply returned false. */
+  readonly checkError?: () => Pick<Error, 'message' | 'cause'> | undefined;
 }
 
 /** Yields the current state of an object and then each change, until the server ends the watch. */
@@ -111,7 +112,7 @@ export async function waitUntil(context: CallContext, wait: Wait): Promise<Store
   const lines = [`timed out after ${timeoutMs} ms waiting for ${wait.goal(subject)}`];
   if (context.backend.whileWaiting !== undefined)
     lines.push('Time is frozen, and a wait advances it by at most its timeout.');
-  if (checkError !== undefined) lines.push(`The predicate threw: ${checkError.message}`);
+  if (checkError !== undefined) lines.push(checkError.message);
   if (requestError !== undefined) lines.push(`The last request failed: ${messageOf(requestError)}`);
   if (target !== undefined && last !== undefined) lines.push(await describeObject(context.client, target, last.object));
   throw new ClusterError(lines.join('\n'), { cause: checkError?.cause });
@@ -120,16 +121,18 @@ export async function waitUntil(context: CallContext, wait: Wait): Promise<Store
 export async function waitFor(
   context: CallContext,
   reference: ObjectReference,
-  predicate: Callback<(object: unknown) => Promise<boolean>>,
+  predicate: Callback<(object: unknown) => Promise<boolean | undefined>>,
   options: WaitOptions,
 ): Promise<unknown> {
-  let checkError: Error | undefined;
+  let checkError: Pick<Error, 'message' | 'cause'> | undefined;
   const isDone = async (object: Stored | undefined): Promise<boolean> => {
     checkError = undefined;
     try {
-      return object !== undefined && (await context.invoke(predicate, plainJson(object)));
+      const result = object !== undefined && (await context.invoke(predicate, plainJson(object)));
+      if (result === undefined) checkError = { message: RETURNED_UNDEFINED };
+      return result === true;
     } catch (error) {
-      checkError = error as Error;
+      checkError = { message: `The predicate threw: ${messageOf(error)}`, cause: (error as Error).cause };
       return false;
     }
   };
