@@ -233,6 +233,8 @@ const purePaths: readonly string[] = [
   'packages/controller-manager/src/without-zeros.ts',
   'packages/embedded/src/snapshot/plan.ts',
   'packages/explorer/src/chainsaw/expressions',
+  'packages/explorer/src/explore/failure-groups.ts',
+  'packages/explorer/src/explore/patience.ts',
   'packages/explorer/src/explore/schedule.ts',
   'packages/explorer/src/explore/summary.ts',
   'packages/explorer/src/worker/explore/comparison.ts',

@@ -1,5 +1,7 @@
+import assert from 'node:assert/strict';
 import { appendFileSync } from 'node:fs';
 import { resolve as resolvePath } from 'node:path';
+import { createInterface } from 'node:readline';
 import {
   ClusterError,
   type OperatorCommand,
@@ -20,8 +22,10 @@ import {
 import { endGuarded } from '@naru/node';
 import { OUTSIDE_SERVICE_SYNTAX, parseOutsideService, type OutsideService } from './outside-service.ts';
 import { killTree, spawnTree } from './process-tree.ts';
+import { isErrorLine } from './worker/explore/output.ts';
 
 const OUTPUT_CHARACTERS_MAX = 2000;
+export const ERRORS_MAX = 1000;
 const GO_PANIC_STATUS = 2;
 
 /** A shell reports the signals 1 to 31 of its child as 129 to 159. */
@@ -58,13 +62,18 @@ interface StartOrder {
   readonly server: string;
   /** A command's output is appended to it. */
   readonly outputFile?: string | undefined;
+  /** Precedes each line of that output. */
+  readonly outputPrefix: string;
   readonly standIn?: StandInProcess | undefined;
 }
 
 export type OperatorOrder = StartOrder | { readonly type: 'stop' | 'status' };
-export type OperatorControl = (order: OperatorOrder) => Promise<OperatorStatus>;
+/** @param index which of the operator's commands */
+export type OperatorControl = (index: number, order: OperatorOrder) => Promise<OperatorStatus>;
 
-function checkOperator(operator: RunOperatorOptions['operator']): void {
+type Program = Exclude<RunOperatorOptions['operator'], readonly unknown[]>;
+
+function checkProgram(operator: Program): void {
   if (typeof operator === 'function') return;
   checkValue('the option "operator"', operator, { ...record, expected: 'a function or { command }' });
   const command: Rule = {
@@ -97,9 +106,11 @@ function checkOperator(operator: RunOperatorOptions['operator']): void {
       throw new ClusterError(`the option "${name}" requires the option "deployment"`);
 }
 
-/** Starts and stops the user's operator in the caller's thread, as the worker tells it. */
-export class Launcher {
-  readonly #operator: RunOperatorOptions['operator'];
+/** Starts and stops one function or command. */
+class ProgramLauncher {
+  /** The errors in a command's output. */
+  readonly errors: string[] = [];
+  readonly #operator: Program;
   #current: { readonly file: KubeconfigFile; readonly started: Promise<Stoppable>; hasStarted: boolean } | undefined;
   #exit: string | undefined;
   #isAllowed = false;
@@ -107,8 +118,8 @@ export class Launcher {
   #output = '';
 
   /** @throws ClusterError */
-  constructor(operator: RunOperatorOptions['operator']) {
-    checkOperator(operator);
+  constructor(operator: Program) {
+    checkProgram(operator);
     this.#operator = operator;
   }
 
@@ -180,7 +191,8 @@ export class Launcher {
     }
   }
 
-  #spawn(operator: OperatorCommand, kubeconfig: KubeconfigFile, { outputFile, standIn }: StartOrder): Stoppable {
+  #spawn(operator: OperatorCommand, kubeconfig: KubeconfigFile, order: StartOrder): Stoppable {
+    const { outputFile, outputPrefix, standIn } = order;
     const { command, env, cwd, allowedExitCodes = [] } = operator;
     [this.#exit, this.#output] = [undefined, ''];
     const child = spawnTree(standIn?.command ?? command, {
@@ -188,15 +200,18 @@ export class Launcher {
       env: { ...process.env, ...(standIn?.env ?? { ...env, KUBECONFIG: kubeconfig.path }) },
     });
     child.once('exit', () => endGuarded(child));
-    for (const stream of [child.stdout, child.stderr])
-      stream?.setEncoding('utf8').on('data', (chunk: string) => {
-        this.#output = (this.#output + chunk).slice(-OUTPUT_CHARACTERS_MAX);
-        try {
-          if (outputFile !== undefined) appendFileSync(outputFile, chunk, { mode: 0o600 });
-        } catch {
-          // A full disk must not end the test process.
-        }
-      });
+    const append = (output: string): void => {
+      this.#output = (this.#output + output).slice(-OUTPUT_CHARACTERS_MAX);
+      if (this.errors.length < ERRORS_MAX) this.errors.push(...output.split('\n').filter(isErrorLine));
+      try {
+        if (outputFile !== undefined) appendFileSync(outputFile, output, { mode: 0o600 });
+      } catch {
+        // A full disk must not end the test process.
+      }
+    };
+    for (const stream of [child.stdout, child.stderr].filter((each) => each !== null))
+      if (outputPrefix === '') stream.setEncoding('utf8').on('data', append);
+      else createInterface(stream).on('line', (line) => append(`${outputPrefix}${line}\n`));
     let isStopped = false;
     const ended = new Promise<string>((resolve) => {
       child.once('error', ({ message }) => resolve(`could not start in ${cwd ?? process.cwd()}: ${message}`));
@@ -217,11 +232,43 @@ export class Launcher {
   }
 }
 
-/** Lets the worker start and stop the operator. */
-export function controlOf(launcher: Launcher): OperatorControl {
-  return async (order) => {
-    if (order.type === 'start') await launcher.start(order);
-    if (order.type === 'stop') await launcher.stop();
-    return launcher.status;
+/** Starts and stops the user's operator in the caller's thread, as the worker tells it. */
+export class Launcher {
+  readonly #programs: readonly ProgramLauncher[];
+
+  /** @throws ClusterError */
+  constructor(operator: RunOperatorOptions['operator']) {
+    this.#programs = [operator].flat().map((each) => new ProgramLauncher(each));
+    if (Array.isArray(operator) && (operator.length === 0 || this.standIns.length < operator.length))
+      throw new ClusterError('as an array, the option "operator" must have one or more { deployment, command }');
+  }
+
+  /** One for each command, or none if the operator has no `deployment`. */
+  get standIns(): readonly StandInSpec[] {
+    return this.#programs.flatMap(({ standIn }) => standIn ?? []);
+  }
+
+  get output(): string {
+    return this.#programs.map(({ status }) => status.output).join('');
+  }
+
+  /** How a command has ended, if one did so by itself. */
+  get exit(): string | undefined {
+    return this.#programs.map(({ status }) => status.exit).find((each) => each !== undefined);
+  }
+
+  takeErrors(): string[] {
+    return this.#programs.flatMap(({ errors }) => errors.splice(0)).slice(0, ERRORS_MAX);
+  }
+
+  readonly control: OperatorControl = async (index, order) => {
+    const program = this.#programs[index] ?? assert.fail('no such command');
+    if (order.type === 'start') await program.start(order);
+    if (order.type === 'stop') await program.stop();
+    return program.status;
   };
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#programs.map(async (each) => await each.stop()));
+  }
 }

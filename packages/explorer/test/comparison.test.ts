@@ -20,7 +20,13 @@ function state(objects: readonly Stored[], written: readonly string[] = []): Sta
     const { created = 'in step 1', ...rest } = each as Stored & Given;
     return [`${each.kind}/${each.metadata.name}`, { object: rest, created, versions: () => [rest] }] as const;
   });
-  return { changed: new Map(entries), deleted: [], written: new Set(written) };
+  return {
+    changed: new Map(entries),
+    deleted: [],
+    shortLived: new Set(),
+    deletionRequests: new Set(),
+    written: new Set(written),
+  };
 }
 
 /** Learns from the fault-free states as `explore` does, and compares the last of them with `actual`. */
@@ -70,7 +76,7 @@ await t.test('fewer rollouts of a Deployment are a shortcut, but more are not', 
 });
 
 await t.test("an object that one run leaves alone has the snapshot's state there", async (t) => {
-  const deleted = { changed: new Map([['ConfigMap/initial', undefined]]), deleted: [], written: new Set<string>() };
+  const deleted = { ...state([]), changed: new Map([['ConfigMap/initial', undefined]]) };
   t.strictSame(compare([state([])], deleted), ['ConfigMap/initial is missing']);
   t.strictSame(compare([state([])], one('ConfigMap/initial', { data: { a: '1' } })), []);
   t.strictSame(compare([one('ConfigMap/initial', { data: { a: '2' } })], state([])), [
@@ -173,12 +179,13 @@ await t.test('after a step that the operator has not seen, only lasting damage i
   t.strictSame(afterSkip(none, one('Job/a'), none), ['Job/a is missing']);
   t.strictSame(afterSkip(one('Job/a'), one('Job/a'), one('Job/old')), [], 'its predecessor may remain');
   t.strictSame(afterSkip(none, none, one('Job/old')), ['Job/old should not exist']);
+  t.strictSame(afterSkip(one('Revision/b-2'), one('Revision/c-3'), one('Revision/c-2')), [], 'a counter in a name');
   const ferry = (n: number): State => one('Ferry/a', { metadata: { annotations: { n } }, spec: { n }, status: { n } });
   t.strictSame(afterSkip(none, ferry(3), ferry(2)), ['Ferry/a:spec.n is 2 instead of 3']);
 });
 
-/** A version of an object, or its deletion. */
-type Write = Stored | { readonly deleted: string };
+/** A version of an object, or its deletion, which by default the operator has asked for. */
+type Write = Stored | { readonly deleted: string; readonly isByCluster?: true; readonly isLater?: true };
 
 /** Learns from two fault-free runs as `explore` does. Each run has one step. @returns the damage in a third */
 function damageOf(
@@ -191,12 +198,16 @@ function damageOf(
   const run = (writes: readonly Write[]): State => {
     for (const key of keys) journal.record({ key, value: undefined });
     journal.reset();
+    journal.phase = 'in step 1';
+    const deletionRequests = new Set<string>();
     for (const each of writes) {
+      if ('deleted' in each && each.isLater) journal.phase = 'after the restart';
+      if ('deleted' in each && each.isByCluster !== true) deletionRequests.add(each.deleted);
       const key = `/registry/${'deleted' in each ? each.deleted : `${each.kind}/${each.metadata.name}`}`;
       journal.record({ key, value: 'deleted' in each ? undefined : Buffer.from(JSON.stringify(each)) });
       keys.add(key);
     }
-    return { ...journal.state, written: new Set() };
+    return { ...journal.state, deletionRequests, written: new Set() };
   };
   const comparison = new Comparison(() => undefined, ignore);
   const [first, second] = [run(faultFree(1)), run(faultFree(2))];
@@ -265,9 +276,45 @@ await t.test('an extra deletion is damage, unless it follows that of an owner', 
   );
 });
 
+await t.test("an extra deletion is no damage if it is the cluster's, or its object has had no effect", async (t) => {
+  const [secret, deletion] = [stored('Secret/a'), { deleted: 'Secret/a' }];
+  const damageAfter = (write: Write): string[] => damageOf(() => [secret], [secret, write, secret]);
+  t.strictSame(damageAfter({ ...deletion, isLater: true }), ['Secret/a was deleted once, but never without faults']);
+  t.strictSame(damageAfter({ ...deletion, isLater: true, isByCluster: true }), []);
+  t.strictSame(damageAfter(deletion), [], 'it came and went within one step');
+});
+
+await t.test("an object of the operator's own pod may be replaced, but must come back", async (t) => {
+  const metadata = { ownerReferences: [{ kind: 'Pod', name: 'operator', uid: '1' }] };
+  const status = stored('PodStatus/a', {}, metadata);
+  const writes = [status, { deleted: 'PodStatus/a', isLater: true }, status] as const;
+  t.strictSame(
+    damageOf(() => [status], writes, ['Pod/operator']),
+    [],
+  );
+  const [usual, late] = [one('PodStatus/a', { metadata }), one('PodStatus/a', { metadata, created: 'in step 2' })];
+  t.strictSame(compare([usual], late, ['Pod/operator']), []);
+  t.strictSame(compare([usual], state([]), ['Pod/operator']), ['PodStatus/a is missing']);
+});
+
+await t.test("the cluster's own endpoints are not compared, even if the operator writes others", async (t) => {
+  const metadata = { labels: { 'endpoints.kubernetes.io/managed-by': 'endpoint-controller' } };
+  const both = (order: string): State =>
+    state([object('Endpoints/a', { metadata, order }), object('Endpoints/b', { order })], ['Endpoints']);
+  t.strictSame(compare([both('1')], both('2')), ['Endpoints/b:order is "2" instead of "1"']);
+});
+
+await t.test("a name with a UUID varies only if it differs between runs, or has an object's UID", async (t) => {
+  const uuid = '00000001-0000-4000-8000-000000000000';
+  const fixed = one(`Ferry/a-${uuid}`);
+  t.strictSame(compare([fixed, fixed], state([])), [`Ferry/a-${uuid} is missing`]);
+  const volume = state([object('Claim/a', { metadata: { uid: uuid } }), object(`Volume/pvc-${uuid}`)]);
+  t.strictSame(compare([volume], state([])), ['Claim/a is missing', 'Volume/* is missing']);
+});
+
 await t.test('a kind that the operator writes only after a fault keeps its usual deletions', async (t) => {
   const pod = stored('Pod/a', {}, { ownerReferences: [{ controller: true }] });
-  const usual = { ...state([]), deleted: [pod] };
+  const usual = { ...state([]), deleted: [pod], deletionRequests: new Set(['Pod/']) };
   const comparison = new Comparison(() => undefined, []);
   comparison.learnNames([usual]);
   const history = new History(comparison, [[usual]]);
@@ -300,9 +347,4 @@ await t.test('an error condition counts only while it holds', async (t) => {
     true,
   );
   t.strictSame(compare([having()], having({ type: 'Ready', status: 'False' })).length > 0, true);
-});
-
-await t.test("a name with a UID, as a claim's volume has, varies from the first run on", async (t) => {
-  const volume = (digit: string): State => one(`PersistentVolume/pvc-${digit.repeat(8)}-0000-0000-0000-000000000000`);
-  t.strictSame(compare([volume('a')], volume('b')), []);
 });

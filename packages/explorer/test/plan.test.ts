@@ -244,7 +244,15 @@ const at = (step: number, type: Fault['type'], more: Partial<Fault> = {}): Fault
   target: type,
   ...more,
 });
-const failure = { fault: '', reason: '', differences: [], requests: [], output: '', replay: at(1, 'restart') };
+const failure = {
+  symptoms: [],
+  fault: '',
+  reason: '',
+  differences: [],
+  requests: [],
+  output: '',
+  replay: at(1, 'restart'),
+};
 
 /** Runs a whole plan. @returns each run, as indexes into the plan, and the results */
 function runAll(
@@ -288,7 +296,12 @@ await t.test('after a failure, the other faults of its run are repeated, and sim
   ];
   const outcomesOf = (run: readonly number[]): Outcome[] =>
     run.map((i) => (i === 1 ? { type: 'failed', failure } : { type: run.includes(1) ? 'interrupted' : 'passed' }));
-  t.match(runAll(faults, outcomesOf), { runs: ['0,1', '4,3', '0,2'], trials: 5, failures: [failure], notReached: [] });
+  t.match(runAll(faults, outcomesOf), {
+    runs: ['0,1', '4,3', '0,2'],
+    trials: 5,
+    failures: [{ group: 1 }],
+    notReached: [],
+  });
   t.match(runAll(faults, outcomesOf, { failures: 1, timeMs: 100 }), { runs: ['0,1'], trials: 1, limit: 'failures' });
 });
 
@@ -335,9 +348,39 @@ await t.test(
     const trials = [{ fault: at(1, 'restart'), priority: 'new', signature: '' } as const];
     const series = { covered: [], newMs: 10, restMs: 0 };
     t.equal(new Schedule(trials, { timeMs: 100, series }, 20).take().length, 1);
-    t.equal(new Schedule(trials, { timeMs: 15, series }, 20).take().length, 0, "but not beyond the suite's end");
   },
 );
+
+await t.test('the trials get half of a budget that the runs without faults have used up', async (t) => {
+  const trials = [1, 2, 3].map(() => ({ fault: at(1, 'restart'), priority: 'new', signature: '' }) as const);
+  const schedule = new Schedule(trials, { timeMs: 100 }, 500);
+  for (const elapsedMs of [540, 560])
+    schedule.finish(schedule.take(), { outcomes: [{ type: 'passed' }], isAbandoned: false, elapsedMs });
+  t.match([schedule.isFinished, schedule.results()], [true, { trials: 2, limit: 'time' }]);
+});
+
+await t.test('failures with the same symptoms form a group, which counts once toward the limit', async (t) => {
+  const symptoms = [['a', 'b'], ['a'], ['a', 'b', 'c'], ['b', 'c'], ['d']];
+  const outcomesOf = ([i = 0]: readonly number[]): Outcome[] => [
+    { type: 'failed', failure: { ...failure, symptoms: symptoms[i] ?? [] } },
+  ];
+  const faults = symptoms.map(() => at(1, 'restart'));
+  const { failures, limit } = runAll(faults, outcomesOf, { failures: 2 });
+  t.strictSame([failures.map(({ group }) => group), limit], [[1, 1, 1, 2], 'failures']);
+});
+
+await t.test("each Deployment's requests are counted apart, and its faults match only those", async (t) => {
+  const both = ['a', 'b', 'b'].map((deployment) => call(1, 'create', 'Secret/one', { ...create, deployment }));
+  const faults = plan({ calls: both, types: ['lose-response'] });
+  t.strictSame(
+    faults.map((fault) => [fault.deployment, fault.occurrence, both.filter((each) => matches(fault, each)).length]),
+    [
+      ['a', 1, 1],
+      ['b', 1, 2],
+      ['b', 2, 2],
+    ],
+  );
+});
 
 await t.test("after a failure, the same fault at the kind's other objects waits", async (t) => {
   const faults = ['Secret/a', 'Secret/b', 'Service/a'].map((target) => at(1, 'refuse', { target }));

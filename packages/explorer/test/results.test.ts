@@ -16,6 +16,7 @@ await t.test('the time left follows from the pace so far, and ends with the budg
 await t.test('the JUnit report has a case for each trial of its shard, and escapes all text', async (t) => {
   const replay = { type: 'restart', target: 'Ferry/one' } as const;
   const failure = {
+    group: 1,
     fault: 'a <b>',
     reason: '\u001B & "c"',
     differences: [],
@@ -28,6 +29,7 @@ await t.test('the JUnit report has a case for each trial of its shard, and escap
     trials: 2,
     passed: [{ type: 'pause' }],
     failures: [failure],
+    unequalSteps: [],
     unconfirmed: [],
     notReached: [
       { reason: 'budget', replay: { type: 'refuse', code: 500 } },
@@ -76,7 +78,7 @@ Not tried: 2 faults.</system-out>
 
 await t.test('one line says what was not tried, and names the flag that would try it', async (t) => {
   const none = { passed: [], failures: [], unconfirmed: [], notReached: [], inapplicable: [], merged: 0 };
-  t.equal(describeNotTried(none, { patience: 1 }), '');
+  t.equal(describeNotTried(none, { patience: 1 }, 1), '');
   const reasons = ['budget', 'budget', 'targets', 'shard', 'not triggered'] as const;
   const line = describeNotTried(
     {
@@ -91,6 +93,7 @@ await t.test('one line says what was not tried, and names the flag that would tr
       faults: ['refuse', 'lose-response', 'restart', 'pause', 'fail-read', 'stale-list'],
       names: { options: flagsByOption },
     },
+    12_000,
   );
   t.strictSame(line.split('; '), [
     "any fault after the operator's start",
@@ -101,6 +104,6 @@ await t.test('one line says what was not tried, and names the flag that would tr
     '3 faults merged with others (--budget DURATION)',
     'lag-watch, expire-watch (--faults)',
     'stale-list (applicable to no request)',
-    'waiting for late damage in every trial (--patience)',
+    'waiting for late damage in every trial, or for a pause above 12s (--patience)',
   ]);
 });

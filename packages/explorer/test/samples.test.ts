@@ -28,6 +28,11 @@ await t.test("samples are a directory's manifests, or those that its kustomizati
   t.strictSame(namesIn(t, listed, ['a.yaml', 'c.yml', 'kustomization.yaml']), ['a', 'b', 'c'], "a shell's glob");
 });
 
+await t.test('a sample with a generateName gets a name of its own', async (t) => {
+  const sample = ferry('a-').replace('name', 'generateName');
+  t.strictSame(namesIn(t, { 'a.yaml': sample, 'b.yaml': sample }), ['a-1', 'a-2']);
+});
+
 await t.test('unusable samples are refused with their file', async (t) => {
   for (const [files, message] of [
     [
@@ -40,7 +45,6 @@ await t.test('unusable samples are refused with their file', async (t) => {
     ],
     [{ 'kustomization.yaml': 'resources:\n# none yet' }, /: it has no objects$/u],
     [{ 'a.yaml': ferry('a'), 'b.yaml': ferry('a') }, /b\.yaml: Ferry\/a is also in .*a\.yaml/u],
-    [{ 'a.yaml': ferry('a').replace('name', 'generateName') }, /a\.yaml: a Ferry has only a generateName/u],
     [{ 'a.yaml': 'kind: Ferry' }, /a\.yaml: apiVersion must be/u],
   ] as const)
     t.throws(() => namesIn(t, files), { message });

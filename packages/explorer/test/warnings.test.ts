@@ -43,6 +43,15 @@ await t.test('a current error condition or status without faults is a warning', 
     );
 });
 
+await t.test('a failed request is a warning only if it does not succeed in the end', async (t) => {
+  const warningsAfter = async (...outcomes: readonly string[]): Promise<string[]> => {
+    const calls = outcomes.map((outcome) => ({ verb: 'update', kind: 'Ferry', name: 'one', subresource: '', outcome }));
+    return await warningsOf({ ...runOf({}), calls, idleness: [{ calls: [0, calls.length], output: [0, 0] }] } as never);
+  };
+  t.strictSame(await warningsAfter('409', '409', '200'), []);
+  t.match(await warningsAfter('200', '409', '409'), [/keeps repeating a request that fails: update Ferry\/one: 409$/u]);
+});
+
 await t.test('a logged error is a warning only if it repeats', async (t) => {
   const dir = t.testdir({
     loop: '12:01 error: no database\n12:02 error: no database\n',
@@ -54,12 +63,17 @@ await t.test('a logged error is a warning only if it repeats', async (t) => {
   t.strictSame(await warningsOf(runOf({}, join(dir, 'once'))), []);
 });
 
-await t.test('an excerpt begins at the crash report, or at the first error after the fault', async (t) => {
+await t.test('an excerpt is the crash report, or the first error after the fault and the end', async (t) => {
   const before = 'error: early\n';
-  const file = join(
-    t.testdir({ log: `${before}working\nerror: late\npanic: nil map\n${'frame\n'.repeat(50)}` }),
-    'log',
-  );
-  t.match(await excerptOf(file, before.length, true), /^panic: nil map(?:\nframe){11}$/u);
-  t.match(await excerptOf(file, before.length, false), /^error: late\npanic/u);
+  const dir = t.testdir({
+    log: `${before}working\nerror: late\npanic: nil map\n${'frame\n'.repeat(50)}`,
+    banner: `--log-level=error\n${'flag\n'.repeat(50)}idle\n`,
+    shared: '[a] one\n[b] two\n[a] three\n',
+  });
+  const excerpt = async (name: string, more = {}): Promise<string> =>
+    await excerptOf(join(dir, name), { offset: before.length, hasCrashed: false, prefix: '', ...more });
+  t.match(await excerpt('log', { hasCrashed: true }), /^panic: nil map(?:\nframe){11}$/u);
+  t.match(await excerpt('log'), /^error: late\n\.\.\.(?:\nframe){12}$/u);
+  t.match(await excerpt('banner', { offset: sizeOf(join(dir, 'banner')) }), /^(?:flag\n){11}idle$/u);
+  t.equal(await excerpt('shared', { prefix: '[a] ' }), 'one\nthree');
 });

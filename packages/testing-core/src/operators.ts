@@ -48,12 +48,13 @@ export interface Stoppable {
 }
 
 export interface RunOperatorOptions {
-  /** A function that starts the operator, or a command. Each start must begin with empty memory. */
+  /** A function that starts the operator, a command, or a command for each of its Deployments. Each start must begin with empty memory. */
   readonly operator:
     | ((access: OperatorAccess) => Stoppable | Promise<Stoppable>)
     | OperatorCommand
-    | OperatorDeployment;
-  /** Default: the ServiceAccount of the operator's `deployment`, or else the administrator. */
+    | OperatorDeployment
+    | readonly OperatorDeployment[];
+  /** Default: the ServiceAccount of each command's `deployment`, or else the administrator. */
   readonly identity?: Identity | undefined;
   /** The real time that a start, a stop or a `settle()` may take. A scenario gets twice this for each step. Default: 30 s. */
   readonly timeout?: number | string | undefined;
@@ -83,6 +84,8 @@ export type FaultType =
 /** A fault, and the request or watch event that triggers it. It is plain JSON. */
 export interface Fault {
   readonly type: FaultType;
+  /** If the operator has several Deployments, the name of the one that suffers the fault. Default: the first that matches. */
+  readonly deployment?: string | undefined;
   /** For `refuse`. 409 applies only to a write with a `resourceVersion`, whose object then really changes first. Default: 500. */
   readonly code?: 409 | 429 | 500 | undefined;
   /** `KIND`, `KIND/NAME` or `KIND/NAME/SUBRESOURCE`, where the name may be `*`. Default: any, or for `stale-list` this moment. */
@@ -108,7 +111,7 @@ export interface InjectedFault {
 }
 
 export interface RunningOperator {
-  /** The end of a command's output. */
+  /** The end of each command's output. With several Deployments, each line begins with `[NAME]`. */
   readonly output: string;
   /** How a command has ended, if it did so by itself. */
   readonly exit: string | undefined;
@@ -116,9 +119,11 @@ export interface RunningOperator {
   readonly warnings: string[];
   /** The only namespaces in which it has watched objects. Undefined if it has watched all, or none. */
   watchedNamespaces(): Promise<string[] | undefined>;
+  /** Its failed requests and the errors in a command's output since the previous call, at most 1,000 of each. */
+  takeErrors(): Promise<string[]>;
   /** Arms a fault, which happens once. */
   inject(fault: Fault): Promise<InjectedFault>;
-  /** Cuts the operator off, stops it and starts it again. */
+  /** Cuts the operator off, stops it and starts it again, with all of its Deployments. */
   restart(): Promise<void>;
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
@@ -134,6 +139,8 @@ export interface ExploreProgress {
   readonly unconfirmed?: ExploreFailure;
   /** The report's `warnings`. Only the call before the first trial has them, if there are any. */
   readonly warnings?: readonly string[];
+  /** The report's `unequalSteps`, in the same call. */
+  readonly unequalSteps?: ExploreReport['unequalSteps'];
 }
 
 /** `AbortSignal`, in a way that also compiles without the types of Node or the DOM. */
@@ -166,7 +173,7 @@ export interface ExploreSettings extends Omit<RunOperatorOptions, 'operator'> {
   readonly shard?: string | undefined;
   /** Excluded from the comparison: `KIND` or `KIND/NAME`, optionally followed by `:PATH`, as in `Ferry:status.attempts`. */
   readonly ignore?: readonly string[] | undefined;
-  /** No further trial starts after this many trials, this much real time, or this many failures. Default: 3 failures. */
+  /** No further trial starts after this many trials, this much real time, or this many groups of failures. Default: 3 groups. */
   readonly budget?:
     | {
         readonly trials?: number | undefined;
@@ -178,9 +185,15 @@ export interface ExploreSettings extends Omit<RunOperatorOptions, 'operator'> {
   readonly seed?: number | undefined;
   /**
    * The operator counts as finished when it has made no progress for this long. It must exceed its retry delays. If it is set, every
-   * trial also waits this long for late damage. Default: 3 s, and a trial waits only if its last request is of a new kind.
+   * trial also waits this long for late damage. Default: 3 s or twice its longest pause, and a trial waits only if its last
+   * request is of a new kind.
    */
   readonly patience?: number | string | undefined;
+  /**
+   * Pairs of steps, counted from 1, that reach the same spec: one by an update, and the other by creating it anew. Without any fault,
+   * the objects that the operator creates must be the same after both.
+   */
+  readonly equalSteps?: readonly { readonly updated: number; readonly created: number }[] | undefined;
   /** Runs only this trial: the `replay` of a failure. It overrides `faults`, `targets`, `shard`, `parallel` and `seed`. */
   readonly replay?: Fault | undefined;
   /** What the report calls the scenario's steps, in order, and the options in its advice. For a tool on top of `explore`. */
@@ -201,6 +214,8 @@ export interface ExploreSettings extends Omit<RunOperatorOptions, 'operator'> {
 }
 
 export interface ExploreFailure {
+  /** Failures with the same symptoms share a number, from 1. They probably have one cause. 0 if it is unconfirmed. */
+  readonly group: number;
   /** The fault, in one sentence. */
   readonly fault: string;
   /** Why the trial failed. */
@@ -209,7 +224,7 @@ export interface ExploreFailure {
   readonly differences: string[];
   /** The operator's requests and watch events around the fault, the writes that did the damage, and its last ones. */
   readonly requests: string[];
-  /** A part of a command's output: its crash, else its first error after the fault, else its end. */
+  /** A part of a command's output: its crash, or else its first error after the fault and its end. */
   readonly output: string;
   /** A temporary file with the command's whole output in this trial. It is not deleted. */
   readonly outputFile?: string;
@@ -217,7 +232,7 @@ export interface ExploreFailure {
 }
 
 export interface ExploreReport {
-  /** Whether no trial failed, and at least one fault happened or the shard is empty. It says nothing about `notReached`. */
+  /** Whether nothing failed, and at least one fault happened or the shard is empty. It says nothing about `notReached`. */
   readonly ok: boolean;
   /** The whole report as text. */
   readonly summary: string;
@@ -226,6 +241,8 @@ export interface ExploreReport {
   /** The faults from which the operator has recovered. */
   readonly passed: Fault[];
   readonly failures: ExploreFailure[];
+  /** The pairs of `equalSteps` whose objects differ. */
+  readonly unequalSteps: { readonly reason: string; readonly differences: string[] }[];
   /** Trials that failed once, and passed when they were repeated. */
   readonly unconfirmed: ExploreFailure[];
   /** Faults that `budget`, `targets` or `shard` left out, or that did not happen in any attempt. */

@@ -20,12 +20,12 @@ import {
   type Connection,
 } from '@naru/testing-core/calls';
 import { guardTemporary } from '@naru/node';
-import { controlOf, Launcher, type OperatorControl } from '../launcher.ts';
+import { Launcher, type OperatorControl } from '../launcher.ts';
 import type { explorationCalls, Learned } from '../worker/explore/exploration.ts';
 import { AbortableScenario } from './abortable-scenario.ts';
 import { describeNotTried } from './not-tried.ts';
 import { Schedule, type RunResult } from './schedule.ts';
-import { describeFailure, describeTotals, summaryOf } from './summary.ts';
+import { describeTotals, describeUnequalSteps, failurePrinter, summaryOf } from './summary.ts';
 
 const PROGRESS_INTERVAL_MS = 5000;
 const CLUSTERS_MAX = 64;
@@ -61,10 +61,10 @@ async function begin(
     for (const guard of outputFiles.values()) guard[Symbol.dispose]();
     outputFiles.clear();
   };
-  const control: OperatorControl = async (order) => {
+  const control: OperatorControl = async (index, order) => {
     const file = order.type === 'start' ? order.outputFile : undefined;
     if (file !== undefined && !outputFiles.has(file)) outputFiles.set(file, guardTemporary(file));
-    return await controlOf(launcher)(order);
+    return await launcher.control(index, order);
   };
   cleanups.defer(() => {
     for (const file of outputFiles.keys()) rmSync(file, { force: true });
@@ -85,7 +85,7 @@ async function begin(
     for (const callback of Object.values(callbacks)) connection.release(callback);
     await launcher.stop();
   });
-  const learned = await connection.call('beginExploration', callbacks, options, launcher.standIn);
+  const learned = await connection.call('beginExploration', callbacks, options, launcher.standIns);
   cleanups.defer(async () => {
     if (!connection.isClosed) await connection.call('endExploration');
   });
@@ -100,10 +100,12 @@ async function begin(
 const print = (text: string): unknown => process.stderr.write(`explore: ${text}\n`);
 
 function printProgress(): (progress: ExploreProgress, elapsedMs: number) => unknown {
+  const describe = failurePrinter();
   let printedMs = 0;
-  return ({ done, planned, failed, failure, warnings = [] }, elapsedMs) => {
+  return ({ done, planned, failed, failure, warnings = [], unequalSteps = [] }, elapsedMs) => {
     for (const each of warnings) print(`warning: ${each}`);
-    if (failure !== undefined) print(describeFailure('Failed', failure));
+    for (const each of unequalSteps) print(describeUnequalSteps(each));
+    if (failure !== undefined) print(describe(failure));
     if (elapsedMs < printedMs + PROGRESS_INTERVAL_MS) return;
     printedMs = elapsedMs;
     print(`${done} of ${planned} trials, ${failed} failed`);
@@ -142,6 +144,7 @@ export async function explore(
     replay: checkedLater,
     names: checkedLater,
     series: checkedLater,
+    equalSteps: checkedLater,
   });
   const { operator, scenario, invariant, onProgress, parallel, ...shared } = options;
   checkParallel(parallel);
@@ -172,9 +175,16 @@ export async function explore(
 
   async function lead(cleanups: AsyncDisposableStack): Promise<Learned> {
     const runner = await begin(connection, { operator, scenario, invariant }, shared, cleanups);
-    const { trials, budget, elapsedMs, warnings } = runner.learned;
+    const { trials, budget, elapsedMs, warnings, unequalSteps } = runner.learned;
     const schedule = new Schedule(trials, budget, elapsedMs);
-    await report({ ...schedule.progress, ...(warnings.length > 0 && { warnings }) }, elapsedMs);
+    await report(
+      {
+        ...schedule.progress,
+        ...(warnings.length > 0 && { warnings }),
+        ...(unequalSteps.length > 0 && { unequalSteps }),
+      },
+      elapsedMs,
+    );
     planned.resolve(schedule);
     await work(runner);
     return runner.learned;
@@ -202,17 +212,19 @@ export async function explore(
   );
   if (learned === undefined || errors.length > 0) throw errors[0];
   const { notReached, ...outcomes } = (await planned.promise).results();
-  const { trials, omitted, inapplicable, warnings, missedScenario } = learned;
+  const { trials, omitted, inapplicable, warnings, missedScenario, unequalSteps, waitedMs } = learned;
   const coverage = { ...outcomes, notReached: [...notReached, ...omitted], inapplicable };
   const results = {
     ...coverage,
-    notTried: describeNotTried(coverage, shared),
+    notTried: describeNotTried(coverage, shared, waitedMs),
+    unequalSteps,
     missedScenario,
     warnings,
     ignored: [...ignored].toSorted(),
   };
   if (onProgress === undefined) print(describeTotals(results).join('\n'));
   const ok =
-    results.failures.length === 0 && (results.trials > 0 || trials.every(({ priority }) => priority === 'merged'));
+    results.failures.length + unequalSteps.length === 0 &&
+    (results.trials > 0 || trials.every(({ priority }) => priority === 'merged'));
   return { ok, summary: summaryOf(results), ...results };
 }

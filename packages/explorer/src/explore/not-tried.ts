@@ -2,6 +2,7 @@
 import type { ExploreReport, ExploreSettings } from '@naru/testing-core';
 import { optionName } from '../names.ts';
 import { faultTypes } from '../worker/faults/fault.ts';
+import { formatSeconds } from './patience.ts';
 
 type Results = Pick<
   ExploreReport,
@@ -12,7 +13,12 @@ const limits = { time: 'the time limit', trials: 'the trial limit', failures: 't
 
 const faultsOf = (count: number): string => `${count} ${count === 1 ? 'fault' : 'faults'}`;
 
-export function describeNotTried(results: Results, { faults, patience, replay, names }: ExploreSettings): string {
+/** @param waitedMs the longest that a step has waited for progress */
+export function describeNotTried(
+  results: Results,
+  { faults, patience, replay, names }: ExploreSettings,
+  waitedMs: number,
+): string {
   if (replay !== undefined) return '';
   const { passed, failures, unconfirmed, notReached, inapplicable, limit, merged } = results;
   const option = (name: string): string => `(${optionName(name, names)})`;
@@ -35,7 +41,8 @@ export function describeNotTried(results: Results, { faults, patience, replay, n
     merged > 0 && `${faultsOf(merged)} merged with others ${option('budget.time')}`,
     unselected.length > 0 && `${unselected.join(', ')} ${option('faults')}`,
     inapplicable.length > 0 && `${inapplicable.join(', ')} (applicable to no request)`,
-    patience === undefined && `waiting for late damage in every trial ${option('patience')}`,
+    patience === undefined &&
+      `waiting for late damage in every trial, or for a pause above ${formatSeconds(waitedMs)} ${option('patience')}`,
   ]
     .filter(Boolean)
     .join('; ');

@@ -4,8 +4,8 @@
  * restore, the operator's start and the earlier steps.
  */
 import type { ExploreFailure, ExploreProgress, ExploreReport, ExploreSettings, Fault } from '@naru/testing-core';
+import { FailureGroups, type UngroupedFailure } from './failure-groups.ts';
 
-export const DEFAULT_PATIENCE_MS = 3000;
 const DEFAULT_FAILURES = 3;
 /** How often a fault is tried until it counts as not triggered. */
 const ATTEMPTS_MAX = 3;
@@ -23,9 +23,9 @@ export interface Trial {
   readonly signature: string;
 }
 
-export type Outcome =
+export type Outcome<Failure = UngroupedFailure> =
   | { readonly type: 'passed' }
-  | { readonly type: 'failed' | 'unconfirmed'; readonly failure: ExploreFailure }
+  | { readonly type: 'failed' | 'unconfirmed'; readonly failure: Failure }
   | { readonly type: 'not triggered'; readonly detail: string; readonly isFinal: boolean }
   /** Another fault has ended the run. */
   | { readonly type: 'interrupted' };
@@ -50,6 +50,9 @@ export interface Budget {
   readonly series?: Series | undefined;
 }
 
+/** The trials get half of a budget's time, even if the runs without faults have used it up. */
+export const budgetEndMs = (timeMs: number, learningMs: number): number => Math.max(timeMs, learningMs + timeMs / 2);
+
 const restarts = ({ type }: Fault): boolean => type === 'restart' || type === 'stale-list';
 
 /** A restart would hide the damage that an earlier fault has done to the operator's memory, except what it does itself. */
@@ -61,7 +64,7 @@ function canFollow(earlier: Fault, later: Fault): boolean {
 
 /** Whether two faults would probably find the same bug. */
 function isSimilar(a: Fault, b: Fault): boolean {
-  if (a.step !== b.step) return false;
+  if (a.step !== b.step || a.deployment !== b.deployment) return false;
   if (a.type === 'stale-list') return b.type === a.type;
   const [kind, other] = [a, b].map(({ target }) => target?.split('/')[0]);
   // One loop often handles all objects of a kind.
@@ -74,8 +77,11 @@ export class Schedule {
   readonly #allowed: readonly Trial[];
   readonly #budget: Budget;
   readonly #learningMs: number;
+  /** When the time of the budget ends. */
+  readonly #endMs: number;
   #elapsedMs: number;
-  readonly #outcomes = new Map<Fault, Exclude<Outcome, { type: 'interrupted' }>>();
+  readonly #outcomes = new Map<Fault, Exclude<Outcome<ExploreFailure>, { type: 'interrupted' }>>();
+  readonly #groups = new FailureGroups();
   readonly #attempts = new Map<Fault, number>();
   readonly #running = new Set<Fault>();
   /** Faults that are less promising than the plan says. They are tried after the others. */
@@ -91,7 +97,7 @@ export class Schedule {
     this.#allowed = plan.filter(({ priority }) => isLimited || priority !== 'merged').slice(0, budget.trials);
     this.#budget = budget;
     this.#learningMs = this.#elapsedMs = elapsedMs;
-    if (elapsedMs >= (budget.timeMs ?? Infinity)) this.#end = 'time';
+    this.#endMs = budgetEndMs(budget.timeMs ?? Infinity, elapsedMs);
   }
 
   get progress(): ExploreProgress {
@@ -121,7 +127,7 @@ export class Schedule {
   finish(faults: readonly Fault[], { outcomes, isAbandoned, elapsedMs }: RunResult): readonly ExploreProgress[] {
     this.#elapsedMs = Math.max(this.#elapsedMs, elapsedMs);
     if (isAbandoned) this.#end ??= 'abandoned';
-    if (elapsedMs >= (this.#budget.timeMs ?? Infinity)) this.#end ??= 'time';
+    if (elapsedMs >= this.#endMs) this.#end ??= 'time';
     return faults.flatMap((fault, i) => {
       this.#running.delete(fault);
       const outcome = outcomes[i];
@@ -131,12 +137,18 @@ export class Schedule {
       const attempts = (this.#attempts.get(fault) ?? 0) + 1;
       this.#attempts.set(fault, attempts);
       if (outcome.type === 'not triggered' && !outcome.isFinal && attempts < ATTEMPTS_MAX) return [];
-      this.#outcomes.set(fault, outcome);
-      if (outcome.type === 'unconfirmed') return { ...this.progress, unconfirmed: outcome.failure };
-      if (outcome.type !== 'failed') return this.progress;
+      if (outcome.type === 'passed' || outcome.type === 'not triggered') {
+        this.#outcomes.set(fault, outcome);
+        return this.progress;
+      }
+      const { symptoms: _, ...ungrouped } = outcome.failure;
+      const failure = outcome.type === 'failed' ? this.#groups.add(outcome.failure) : { ...ungrouped, group: 0 };
+      this.#outcomes.set(fault, { type: outcome.type, failure });
+      if (outcome.type === 'unconfirmed') return { ...this.progress, unconfirmed: failure };
       for (const { fault: other } of this.#plan) if (isSimilar(fault, other)) this.#postponed.add(other);
-      if (++this.#failed >= (this.#budget.failures ?? DEFAULT_FAILURES)) this.#end ??= 'failures';
-      return { ...this.progress, failure: outcome.failure };
+      this.#failed++;
+      if (this.#groups.size >= (this.#budget.failures ?? DEFAULT_FAILURES)) this.#end ??= 'failures';
+      return { ...this.progress, failure };
     });
   }
 

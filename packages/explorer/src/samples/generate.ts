@@ -1,45 +1,23 @@
-/** Shows the samples to the operator once, to learn which children they get, and which of those it replaces. */
-import { setTimeout as delay } from 'node:timers/promises';
-import { apiVersionOf, isStatusError, type Stored } from '@naru/api';
-import { listAll, unlessGone } from '@naru/client';
+/** Shows the samples to the operator once, to learn which children they get, which of those it replaces, and how they can change. */
+import type { Stored } from '@naru/api';
+import { unlessGone } from '@naru/client';
 import { messageOf } from '@naru/component/message-of';
-import { until } from '@naru/component/poll';
+import { poll, until } from '@naru/component/poll';
+import { formatSeconds } from '../explore/patience.ts';
 import { section } from '../explore/summary.ts';
-import type { Test } from '../steps/model.ts';
+import { HollowWebhookError } from '../hollow-webhooks.ts';
+import type { Test, Write } from '../steps/model.ts';
 import { findObjects, isCustomResource, labelOf, placeOf, type Found } from '../steps/objects.ts';
 import type { GenerationContext, SuiteTest } from '../steps/suite.ts';
 import { runWrite } from '../steps/writes.ts';
-import { isIncidental } from '../worker/faults/fault.ts';
+import type { Change } from './changes.ts';
+import { chooseChanges } from './choose-changes.ts';
+import { PAUSE_MS, untilQuiet } from './quiet.ts';
 import type { Sample } from './read-samples.ts';
 import { creationOf, isOwnedBy, SAMPLES_TEST, samplesTest, type Children } from './samples-test.ts';
 
-const POLL_MS = 200;
-/** The quiet time between two deletions, so that the reaction to the first does not replace the second child. */
-const PAUSE_MS = 500;
-
-/** The metadata of all objects. A kind that cannot be listed has none. */
-async function listEverything({ client, discovery }: GenerationContext): Promise<Found[]> {
-  const resources = (await discovery.all()).filter(({ kind }) => !isIncidental(kind));
-  const lists = resources.map(async (resource) => {
-    const list = await listAll(client, resource, { metadataOnly: true }).catch((error: unknown) => {
-      if (!isStatusError(error)) throw error;
-    });
-    return (list?.items ?? []).map((each) => ({ ...each, apiVersion: apiVersionOf(resource), kind: resource.kind }));
-  });
-  return (await Promise.all(lists)).flat();
-}
-
-/** Waits until no object has changed for `ms`, or the timeout has passed. @returns the objects */
-async function untilQuiet(ms: number, context: GenerationContext): Promise<Found[]> {
-  const startMs = performance.now();
-  for (let [changedMs, known] = [startMs, '']; ; await delay(POLL_MS, undefined, { signal: context.signal })) {
-    const nowMs = performance.now();
-    const objects = await listEverything(context);
-    const versions = objects.map(({ metadata }) => metadata.resourceVersion).join();
-    if (versions !== known) [changedMs, known] = [performance.now(), versions];
-    if (nowMs >= changedMs + ms || changedMs >= startMs + context.timeoutMs) return objects;
-  }
-}
+/** Deleting one of these would delete the objects in it, which may be samples. */
+const containerKinds: ReadonlySet<string> = new Set(['CustomResourceDefinition', 'Namespace']);
 
 /** The namespaces that the samples name. Applying one that exists changes nothing. */
 const namespacesOf = (samples: readonly Sample[]): Sample[] =>
@@ -47,17 +25,41 @@ const namespacesOf = (samples: readonly Sample[]): Sample[] =>
     name && first ? { file: first.file, object: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } } : [],
   );
 
-/** @returns each sample as it was created @throws Error that names each refused sample */
+/**
+ * The operator may create the CRD of one sample for another, so those whose kind exists come first.
+ * @returns each sample as it was created, in that order
+ * @throws Error that names each refused sample
+ */
 async function createAll(samples: readonly Sample[], context: GenerationContext): Promise<Map<Sample, Stored>> {
+  const { discovery, patience, signal } = context;
   const created = new Map<Sample, Stored>();
   const refusals: string[] = [];
-  for (const sample of samples) {
-    const write = { ...creationOf(sample, context.timeoutMs), outputs: (stored: unknown) => ({ stored }) };
+  const create = async (sample: Sample, more: Partial<Write>): Promise<void> => {
+    const write = { ...creationOf(sample, context.timeoutMs), ...more, outputs: (stored: unknown) => ({ stored }) };
     try {
       created.set(sample, (await runWrite(write, { ...context, bindings: {} }))['stored'] as Stored);
     } catch (error) {
-      context.signal.throwIfAborted();
+      signal.throwIfAborted();
+      if (error instanceof HollowWebhookError) throw error;
       refusals.push(messageOf(error));
+    }
+  };
+  const waiting = new Set(samples);
+  const withKind = async (): Promise<Sample[]> => {
+    const kinds = await Promise.all(
+      Array.from(waiting, async ({ object }) => await discovery.findKind(object.apiVersion, object.kind)),
+    );
+    return [...waiting].filter((_, i) => kinds[i] !== undefined);
+  };
+  for (let isFirst = true; waiting.size > 0; isFirst = false) {
+    const timeoutMs = isFirst || refusals.length > 0 ? 0 : patience.longMs;
+    const next = await poll(withKind, ({ length }) => length > 0, { timeoutMs, signal });
+    // A webhook may learn of a new kind later than the API server.
+    const more =
+      next.length === 0 ? { timeoutMs: 0 } : isFirst ? {} : { retriesAnyFailure: true, timeoutMs: patience.ms };
+    for (const sample of next.length > 0 ? next : [...waiting]) {
+      waiting.delete(sample);
+      await create(sample, more);
     }
   }
   if (refusals.length === 0) return created;
@@ -70,17 +72,17 @@ const isClusterOwn = ({ metadata: { managedFields = [] } }: Found): boolean =>
   managedFields.every(({ manager }) => manager === 'kube-controller-manager' || manager === 'kubelet');
 
 async function isReplaced(child: Found, { owner, address }: Children, context: GenerationContext): Promise<boolean> {
-  const { client, patienceMs, signal } = context;
+  const { client, patience, signal } = context;
   const uids = async (): Promise<Set<string>> =>
     new Set((await findObjects(address, context)).flatMap((each) => (isOwnedBy(owner, each) ? each.metadata.uid : [])));
   const before = await uids();
   const { resource, namespace } = await placeOf(child, context);
   await unlessGone(client.delete(resource, child.metadata.name, { namespace }));
-  return await until(async () => !(await uids()).isSubsetOf(before), patienceMs, { signal });
+  return await until(async () => !(await uids()).isSubsetOf(before), patience.ms, { signal });
 }
 
 async function generate(samples: readonly Sample[], context: GenerationContext): Promise<Test> {
-  const { patienceMs, timeoutMs } = context;
+  const { patience, timeoutMs, changesMax } = context;
   const custom = samples.filter(({ object }) => isCustomResource(object));
   // A Namespace is never the subject, since it would take the others with it.
   const subjects = custom.length > 0 ? custom : samples.filter(({ object }) => object.kind !== 'Namespace');
@@ -88,7 +90,7 @@ async function generate(samples: readonly Sample[], context: GenerationContext):
   const support = [...namespacesOf(samples), ...others];
   const before = new Set((await untilQuiet(PAUSE_MS, context)).map(({ metadata }) => metadata.uid));
   const created = await createAll([...support, ...subjects], context);
-  const after = await untilQuiet(patienceMs, context);
+  const after = await untilQuiet(patience.longMs, context);
   const own = new Set(Array.from(created.values(), ({ metadata }) => metadata.uid));
   const made = after.filter(
     (each) => !before.has(each.metadata.uid) && !own.has(each.metadata.uid) && !isClusterOwn(each),
@@ -117,7 +119,7 @@ async function generate(samples: readonly Sample[], context: GenerationContext):
 
   const children: Children[] = [];
   for (const [child] of Map.groupBy(
-    made.filter((each) => subjects.some((one) => isOwnedBy(one, each))),
+    made.filter((each) => !containerKinds.has(each.kind) && subjects.some((one) => isOwnedBy(one, each))),
     ({ apiVersion, kind }) => `${apiVersion} ${kind}`,
   ).values()) {
     const owner = child && subjects.find((each) => isOwnedBy(each, child));
@@ -127,11 +129,15 @@ async function generate(samples: readonly Sample[], context: GenerationContext):
     if (await isReplaced(child, found, context)) children.push(found);
     else
       warnings.push(
-        `${owner.file}: ${labelOf(child)} was not replaced within ${patienceMs / 1000}s of its deletion, so the test deletes no ${kind}`,
+        `${owner.file}: ${labelOf(child)} was not replaced within ${formatSeconds(patience.ms)} of its deletion, so the test deletes no ${kind}`,
       );
-    await untilQuiet(Math.min(PAUSE_MS, patienceMs), context);
+    await untilQuiet(Math.min(PAUSE_MS, patience.ms), context);
   }
-  return { name: SAMPLES_TEST, warnings, ...samplesTest({ support, subjects, children, timeoutMs }) };
+  const changes = new Map<Sample, readonly Change[]>();
+  const usualErrors = new Set<string>();
+  for (const each of changesMax > 0 ? custom : []) changes.set(each, await chooseChanges(each, usualErrors, context));
+  const ordered = [...created.keys()].filter((each) => subjects.includes(each));
+  return { name: SAMPLES_TEST, warnings, ...samplesTest({ support, subjects: ordered, changes, children, timeoutMs }) };
 }
 
 export const testOfSamples = (samples: readonly Sample[]): SuiteTest => ({

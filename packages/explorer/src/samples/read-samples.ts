@@ -55,13 +55,18 @@ function filesListedIn(kustomization: string, problems: Problems): string[] {
 function samplesIn(file: string, problems: Problems): Sample[] {
   try {
     const objects = readMaps(file, problems).flatMap(objectsOf) as TestObject[];
-    for (const { kind, metadata } of objects)
-      if (!metadata?.name) problems.error(file, `a ${kind} has only a generateName, but a sample needs a name`);
     return objects.map((object) => ({ file, object }));
   } catch (error) {
     problems.error(file, messageOf(error));
     return [];
   }
+}
+
+/** The test creates a sample again under the same name, so a `generateName` gets a fixed suffix. */
+function named(sample: Sample, index: number): Sample {
+  const { generateName = '', ...metadata } = sample.object.metadata ?? {};
+  const name = metadata.name || `${generateName}${index + 1}`;
+  return { ...sample, object: { ...sample.object, metadata: { ...metadata, name } } };
 }
 
 /** A directory with a kustomization has the files that it lists, and any other has all of its own. */
@@ -70,7 +75,7 @@ export function readSamples(paths: readonly string[], problems: Problems): Sampl
   const files = paths
     .flatMap(manifestsAt)
     .flatMap((each) => (isKustomization(each) ? filesListedIn(each, problems) : each));
-  const samples = [...new Set(files.map((each) => join(each)))].flatMap((file) => samplesIn(file, problems));
+  const samples = [...new Set(files.map((each) => join(each)))].flatMap((file) => samplesIn(file, problems)).map(named);
   const keyOf = ({ object }: Sample): string => `${labelOf(object)} ${object.metadata?.namespace ?? ''}`;
   for (const [first, ...others] of Map.groupBy(samples, keyOf).values())
     for (const { file, object } of others)

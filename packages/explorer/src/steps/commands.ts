@@ -8,6 +8,7 @@ import { poll } from '@naru/component/poll';
 import { hasProgram } from '@naru/node';
 import { guardTemporary } from '@naru/node';
 import { section } from '../explore/summary.ts';
+import { failIfHollow } from '../hollow-webhooks.ts';
 import { killTree, spawnTree } from '../process-tree.ts';
 import { WEBHOOK_DOWN } from '../unreachable.ts';
 import { findWindowsProgram } from '../windows-command.ts';
@@ -130,11 +131,17 @@ async function execute(command: Command, context: Context): Promise<Ending> {
   }
 }
 
+const isWebhookDown = ({ error, output }: Ending): boolean => error !== null && WEBHOOK_DOWN.test(output);
+
 /** A command that fails because a webhook is down is repeated, as writes are. @returns its outputs */
 export async function runCommand(command: Command, context: Context): Promise<Bindings> {
   const ending = await poll(
-    async () => await execute(command, context),
-    ({ error, output }) => error === null || !WEBHOOK_DOWN.test(output),
+    async () => {
+      const result = await execute(command, context);
+      if (isWebhookDown(result)) await failIfHollow(result.output, context);
+      return result;
+    },
+    (result) => !isWebhookDown(result),
     { timeoutMs: Number.isFinite(command.timeoutMs) ? command.timeoutMs : RETRY_MS_MAX, signal: context.signal },
   );
   const { error, stdout, stderr } = ending;

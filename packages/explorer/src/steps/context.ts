@@ -11,6 +11,8 @@ export interface RunOptions {
   readonly env: Variables;
   /** Ends the operations, and the processes that commands have left in the background. */
   readonly signal: AbortSignal;
+  /** The Deployments that have a command, as `NAME` or `NAMESPACE/NAME`. */
+  readonly standIns?: readonly string[];
   /** Replaces a plain wait for a `Sleep`. */
   readonly sleep?: (ms: number) => Promise<void>;
   /** Receives each line of the commands' output. */

@@ -2,6 +2,7 @@
  * The model into which tests of both formats are read. A format compiles its templates and patterns into functions, so the runner
  * knows no format.
  */
+import type { ExploreSettings } from '@naru/testing-core';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -166,6 +167,8 @@ export interface Test {
   readonly namespaceObject?: Computed<TestObject> | undefined;
   readonly bindings?: Computed<Bindings>;
   readonly blocks: readonly Block[];
+  /** As the option of `explore`. */
+  readonly equalSteps?: ExploreSettings['equalSteps'];
   /** What a pass does not show. */
   readonly warnings: readonly string[];
 }

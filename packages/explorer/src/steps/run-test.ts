@@ -15,6 +15,7 @@ const NAMESPACE_TIMEOUT_MS = 30_000;
 const HANDLER_LINES_MAX = 30;
 
 export interface TestOptions extends RunOptions {
+  readonly beginStep?: (step: Step) => void;
   /** Is called when a step has made its changes. It must wait for `asserted`, which rejects if the step's waits fail. */
   readonly endStep: (step: Step, asserted: Promise<void>) => Promise<void>;
 }
@@ -40,8 +41,9 @@ class BlockRun {
   }
 
   /** @throws Error that names the step */
-  async runStep(step: Step | undefined, endStep: TestOptions['endStep']): Promise<void> {
+  async runStep(step: Step | undefined, { beginStep, endStep }: TestOptions): Promise<void> {
     if (step === undefined) return;
+    beginStep?.(step);
     const runAll = async (operations: readonly Operation[]): Promise<void> => {
       for (const operation of operations) await this.#run(operation, this.#context.log);
     };
@@ -129,7 +131,7 @@ const operationsOf = (step: Step | undefined): Operation[] =>
   step === undefined ? [] : [...step.changes, ...step.waits];
 
 /** Background commands end with the test. @throws Error that names the step */
-export async function runTest(test: Test, { endStep, ...options }: TestOptions): Promise<void> {
+export async function runTest(test: Test, options: TestOptions): Promise<void> {
   const done = new AbortController();
   const signal = AbortSignal.any([options.signal, done.signal]);
   setMaxListeners(0, signal);
@@ -142,11 +144,11 @@ export async function runTest(test: Test, { endStep, ...options }: TestOptions):
       const run = new BlockRun(block, await bind(block.bindings, context));
       runs.unshift(run);
       trying = run;
-      for (const step of block.steps) await run.runStep(step, endStep);
+      for (const step of block.steps) await run.runStep(step, options);
       trying = undefined;
-      await run.runStep(block.finally, endStep);
+      await run.runStep(block.finally, options);
     }
-    for (const run of runs) await run.runStep(run.block.cleanup, endStep);
+    for (const run of runs) await run.runStep(run.block.cleanup, options);
   } catch (error) {
     const report = (await trying?.runAfterFailure('catch', trying.block.catch)) ?? [];
     for (const run of runs)

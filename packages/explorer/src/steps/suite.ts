@@ -1,3 +1,4 @@
+import type { Patience } from '../explore/patience.ts';
 import type { RunOptions } from './context.ts';
 import type { Command, Test } from './model.ts';
 
@@ -7,8 +8,13 @@ export interface SuiteTest extends Test {
 }
 
 export interface GenerationContext extends RunOptions {
-  /** The time without a change after which the operator counts as finished. */
-  readonly patienceMs: number;
+  readonly patience: Patience;
+  /** How many fields of each sample to increase, to switch and to remove. */
+  readonly changesMax: number;
+  /** The operator's errors since the previous call. */
+  readonly takeErrors: () => Promise<readonly string[]>;
+  /** Is told of each change before it is tried. */
+  readonly onChange: (description: string) => void;
   /** Limits each wait. */
   readonly timeoutMs: number;
 }

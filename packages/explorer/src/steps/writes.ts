@@ -3,6 +3,7 @@ import { isAlreadyExists, isConflict, isNotFound, isStatusError, type KubeObject
 import { messageOf } from '@naru/component/message-of';
 import { poll } from '@naru/component/poll';
 import { section } from '../explore/summary.ts';
+import { failIfHollow } from '../hollow-webhooks.ts';
 import { isUnreachable } from '../unreachable.ts';
 import { compute } from './compute.ts';
 import type { Context } from './context.ts';
@@ -10,9 +11,6 @@ import { DIFF_LEGEND } from './diff.ts';
 import type { Bindings, Delete, TestObject, Write } from './model.ts';
 import { findObjects, labelOf, placeOf, type Found } from './objects.ts';
 import { verdictOn, type Verdict } from './verdict.ts';
-
-/** How long a write waits for its kind, whose CRD may just have been created. */
-const DISCOVERY_MS_MAX = 2000;
 
 type Request = Pick<Write, 'source' | 'timeoutMs' | 'expect' | 'outputs' | 'retriesAnyFailure'> & {
   readonly verb: Write['verb'] | 'delete';
@@ -33,6 +31,7 @@ async function perform(
       (value) => ({ response: value, error: undefined }),
       (reason: unknown) => ({ response: undefined, error: reason }),
     );
+    if (isUnreachable(error)) await failIfHollow(messageOf(error), context);
     // A test can expect only the API server's errors.
     if (error !== undefined && !isStatusError(error)) return { error, verdict: { ok: false, diff: [] } };
     const result = { object: response ?? object, error: error === undefined ? null : messageOf(error) };
@@ -64,10 +63,10 @@ export async function runWrite(
   onCreate?: (object: TestObject) => void,
 ): Promise<Bindings> {
   const { client, discovery, signal } = context;
-  const { verb } = write;
+  const { verb, timeoutMs } = write;
   const given = await compute(write.object, context);
   const { apiVersion, kind } = given;
-  const timeoutMs = Math.min(write.timeoutMs, DISCOVERY_MS_MAX);
+  // The operator may have yet to create the CRD.
   await poll(async () => await discovery.findKind(apiVersion, kind), Boolean, { timeoutMs, signal });
   const { resource, namespace } = await placeOf(given, context).catch(failureOf(write, given));
   const options = { ...write.request, namespace };
@@ -116,6 +115,8 @@ async function requestDeletion(operation: Delete, address: TestObject, context: 
 /** An object that its operator has created again counts as deleted. */
 async function whyNotDeleted(object: Found, context: Context): Promise<string[]> {
   try {
+    // Its CRD may have been deleted too.
+    if ((await context.discovery.findKind(object.apiVersion, object.kind)) === undefined) return [];
     const [stored] = await findObjects(object, context);
     if (stored === undefined || stored.metadata.uid !== object.metadata.uid) return [];
     const { finalizers = [] } = stored.metadata;

@@ -7,18 +7,19 @@ import type {
   ExploreSettings,
   ExploreSubject,
   Fault,
-  OperatorCommand,
   RunningOperator,
 } from '@naru/testing-core';
 import { OptionError } from '@naru/testing-core/calls';
-import { DEFAULT_PATIENCE_MS } from '../explore/schedule.ts';
-import { describeTotals, section } from '../explore/summary.ts';
+import { Patience } from '../explore/patience.ts';
+import { budgetEndMs } from '../explore/schedule.ts';
+import { describeTotals, describeUnequalSteps, failurePrinter, section } from '../explore/summary.ts';
 import { stepMsMax, stepsOf, type Test } from '../steps/model.ts';
 import { runTest, type TestOptions } from '../steps/run-test.ts';
 import type { SuiteTest } from '../steps/suite.ts';
 import { flagsByOption } from './flag-names.ts';
+import type { SuiteOperator } from './deployments.ts';
 import { describeProgress } from './progress.ts';
-import { describeFinding, describeUnconfirmed, type Exploration, type Finding, type TestResult } from './results.ts';
+import { describeFinding, type Finding, type TestResult } from './results.ts';
 import { Scenario } from './scenario.ts';
 
 const PROGRESS_INTERVAL_MS = 10_000;
@@ -38,6 +39,8 @@ export interface Settings extends ExploreSettings {
 export interface TestContext {
   readonly cluster: Cluster;
   readonly steps: Omit<TestOptions, 'endStep'>;
+  /** How many fields of each sample to increase, to switch and to remove. */
+  readonly changesMax: number;
   /** The number of clusters that run trials. */
   readonly clusters: number;
   /** Prepares a further cluster like the first. */
@@ -52,9 +55,12 @@ export type Outcome = Omit<TestResult, 'name' | 'seconds'>;
 /** The operator has failed before a test's first step, so the test is not the cause. */
 export class StartError extends Error {}
 
+/** A valid change of a sample has made the operator crash. That is a finding. */
+export class UpdateCrash extends Error {}
+
 /** Calls `work` while an operator runs, and then restores the cluster. Its signal is aborted if the operator exits. */
 async function withOperator<T>(
-  operator: OperatorCommand | undefined,
+  operator: SuiteOperator | undefined,
   { timeout }: Settings,
   { cluster, steps }: TestContext,
   work: (signal: AbortSignal, running: RunningOperator | undefined) => Promise<T>,
@@ -85,24 +91,34 @@ function withOutput(error: unknown, running: RunningOperator | undefined): strin
 /** The test itself, unless its steps depend on what the operator does. */
 export async function generated(
   test: SuiteTest,
-  operator: OperatorCommand | undefined,
+  operator: SuiteOperator | undefined,
   settings: Settings,
   context: TestContext,
 ): Promise<Test> {
   const { generate } = test;
   if (generate === undefined) return test;
-  const { patience: patienceMs = DEFAULT_PATIENCE_MS, timeout: timeoutMs = TIMEOUT_MS_MIN } = settings;
+  const { steps, changesMax, remark } = context;
+  const { timeout: timeoutMs = TIMEOUT_MS_MIN } = settings;
+  const patience = new Patience(settings.patience);
+  remark(`${test.name}: creating the samples, to see what the operator does with them`);
   return await withOperator(operator, settings, context, async (signal, running) => {
-    return await generate({ ...context.steps, signal, patienceMs, timeoutMs }).catch((error: unknown) => {
-      throw running?.exit === undefined ? error : new Error(withOutput(crashOf(running), running));
-    });
+    let change: string | undefined;
+    const onChange = (description: string): void => remark(`${test.name}: trying to ${(change = description)}`);
+    const takeErrors = async (): Promise<string[]> => (await running?.takeErrors()) ?? [];
+    return await generate({ ...steps, signal, patience, timeoutMs, changesMax, takeErrors, onChange }).catch(
+      (error: unknown) => {
+        if (running?.exit === undefined) throw error;
+        const crash = withOutput(crashOf(running), running);
+        throw change === undefined ? new Error(crash) : new UpdateCrash(`at the update "${change}", ${crash}`);
+      },
+    );
   });
 }
 
 /** Runs the test as kuttl or Chainsaw would, with an operator of its own. */
 export async function runOnce(
   test: Test,
-  operator: OperatorCommand | undefined,
+  operator: SuiteOperator | undefined,
   settings: Settings,
   context: TestContext,
 ): Promise<Outcome> {
@@ -138,33 +154,33 @@ function defaultTimeoutMs(test: Test): number {
   return Math.min(Math.max(Math.ceil((longestMs + STEP_MARGIN_MS) / 2), TIMEOUT_MS_MIN), TIMEOUT_MS_MAX);
 }
 
-function whyUnexplored({ missedScenario, limit }: Exploration): string {
-  if (missedScenario)
-    return "the operator read and wrote none of the test's objects; check that the test changes some, that the operator handles their class or labels, and if the operator watches one namespace, name that with --namespace";
-  return limit === 'time' ? 'the time of --budget ended before the first trial' : 'no fault was triggered';
-}
+const MISSED_SCENARIO =
+  "the operator read and wrote none of the test's objects; check that the test changes some, that the operator handles their class or labels, and if the operator watches one namespace, name that with --namespace";
 
 /** Prints the progress, and each warning and failure when it is found. */
 export async function exploreTest(
   test: Test,
-  operator: OperatorCommand,
+  operator: SuiteOperator,
   settings: Settings,
   context: TestContext,
 ): Promise<Outcome> {
   const { cluster, steps, print, remark } = context;
   const { time = Infinity, trials: trialsMax = Infinity } = settings.budget ?? {};
-  const endMs = performance.now() + Math.min(time, settings.series?.newMs ?? Infinity);
+  const startMs = performance.now();
   const findingOf = (failure: ExploreFailure): Finding => ({
     ...failure,
     replayCommand: context.replayCommand(test, failure.replay),
   });
+  const first = new Scenario(cluster, test, steps);
+  const describe = failurePrinter();
   let latest: { readonly progress: ExploreProgress; readonly sinceMs: number } | undefined;
   const printProgress = (): void => {
     const nowMs = performance.now();
-    const pace = { trialsMs: nowMs - (latest?.sinceMs ?? 0), budgetLeftMs: endMs - nowMs, trialsMax };
-    remark(
-      `${test.name}: ${latest === undefined ? 'running without faults' : describeProgress(latest.progress, pace)}`,
-    );
+    const { sinceMs = nowMs } = latest ?? {};
+    const endMs = startMs + budgetEndMs(Math.min(time, settings.series?.newMs ?? Infinity), sinceMs - startMs);
+    const pace = { trialsMs: nowMs - sinceMs, budgetLeftMs: endMs - nowMs, trialsMax };
+    const phase = latest === undefined ? 'running without faults' : describeProgress(latest.progress, pace);
+    remark(`${test.name}: ${phase}; ${first.position}`);
   };
   let hasStarted = false;
   let hasFailedWithoutFaults = false;
@@ -172,27 +188,25 @@ export async function exploreTest(
     hasFailedWithoutFaults ||= latest === undefined;
     throw error;
   };
-  const subjectOf = (each: Cluster, options: TestContext['steps']): ExploreSubject => {
-    const scenario = new Scenario(each, test, options);
-    return {
-      operator,
-      async scenario(run) {
-        hasStarted = true;
-        await scenario.run(run).catch(onStepError);
-      },
-    };
-  };
+  const subjectOf = (scenario: Scenario): ExploreSubject => ({
+    operator,
+    async scenario(run) {
+      hasStarted = true;
+      await scenario.run(run).catch(onStepError);
+    },
+  });
   const parallel = {
     clusters: context.clusters,
-    setUp: async (other: Cluster) => subjectOf(other, await context.prepare(other)),
+    setUp: async (other: Cluster) => subjectOf(new Scenario(other, test, await context.prepare(other))),
   };
   const onProgress = (progress: ExploreProgress): void => {
-    const { failure, unconfirmed, warnings = [] } = progress;
+    const { failure, unconfirmed, warnings = [], unequalSteps = [] } = progress;
     const isFirst = latest === undefined;
     latest = { progress, sinceMs: latest?.sinceMs ?? performance.now() };
     for (const each of warnings) remark(`${test.name}: warning: ${each}`);
-    if (failure !== undefined) print(describeFinding(findingOf(failure)));
-    if (unconfirmed !== undefined) print(describeUnconfirmed(findingOf(unconfirmed)));
+    for (const each of unequalSteps) print(describeUnequalSteps(each));
+    if (failure !== undefined) print(describe(failure, findingOf(failure).replayCommand));
+    if (unconfirmed !== undefined) print(describeFinding(findingOf(unconfirmed)));
     if (isFirst) printProgress();
   };
   printProgress();
@@ -204,7 +218,7 @@ export async function exploreTest(
     summary: _,
     ...report
   } = await cluster
-    .explore({ ...settings, timeout, names, ...subjectOf(cluster, steps), parallel, onProgress })
+    .explore({ ...settings, timeout, names, equalSteps: test.equalSteps, ...subjectOf(first), parallel, onProgress })
     .catch((error: unknown) => {
       if (!hasStarted) failedStart(error);
       if (!hasFailedWithoutFaults) throw error;
@@ -221,14 +235,7 @@ export async function exploreTest(
       '\n',
     ),
   );
-  if (report.failures.length > 0) return { status: 'failed', exploration };
+  if (report.failures.length + report.unequalSteps.length > 0) return { status: 'failed', exploration };
   if (ok && !report.missedScenario) return { status: 'passed', exploration };
-  const isLate = report.limit === 'time' && !report.missedScenario && (settings.series?.covered.length ?? 0) > 0;
-  if (isLate)
-    return {
-      status: 'skipped',
-      message: 'it passes without faults, and the budget has no time for its trials',
-      exploration,
-    };
-  return { status: 'error', message: whyUnexplored(exploration), exploration };
+  return { status: 'error', message: report.missedScenario ? MISSED_SCENARIO : 'no fault was triggered', exploration };
 }

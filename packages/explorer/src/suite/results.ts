@@ -1,6 +1,6 @@
 /** The outcome of `naru explore`, and its reports. Pure. */
 import type { ExploreFailure, ExploreReport, Fault } from '@naru/testing-core';
-import { describeFailure, describeTotals, UNCONFIRMED_LABEL } from '../explore/summary.ts';
+import { describeFailure, describeTotals, describeUnequalSteps } from '../explore/summary.ts';
 
 export interface Finding extends ExploreFailure {
   /** The command line that runs this trial alone. */
@@ -24,9 +24,7 @@ export interface TestResult {
   readonly exploration?: Exploration;
 }
 
-export const describeFinding = (finding: Finding): string => describeFailure('Failed', finding, finding.replayCommand);
-export const describeUnconfirmed = (finding: Finding): string =>
-  describeFailure(UNCONFIRMED_LABEL, finding, finding.replayCommand);
+export const describeFinding = (finding: Finding): string => describeFailure(finding, finding.replayCommand);
 
 export function exitStatusOf(results: readonly TestResult[]): number {
   const has = (status: TestResult['status']): boolean => results.some((each) => each.status === status);
@@ -63,15 +61,16 @@ const nameOf = ({ type, ...rest }: Fault): string =>
 function casesOf({ status, seconds, message, exploration }: TestResult): Case[] {
   const element = ({ passed: undefined, failed: 'failure', error: 'error', skipped: 'skipped' } as const)[status];
   if (exploration === undefined) return [{ name: 'without faults', element, text: message, seconds }];
-  const { passed, failures, unconfirmed, notReached } = exploration;
+  const { passed, failures, unconfirmed, unequalSteps, notReached } = exploration;
+  const unequal = unequalSteps.map(describeUnequalSteps).join('\n');
   return [
-    { name: 'without faults' },
+    { name: 'without faults', ...(unequal !== '' && { element: 'failure' as const, text: unequal }) },
     ...(message === undefined ? [] : [{ name: 'with faults', element, text: message }]),
     ...failures.map((each): Case => ({ name: nameOf(each.replay), element: 'failure', text: describeFinding(each) })),
     ...unconfirmed.map((each): Case => ({
       name: nameOf(each.replay),
       element: 'system-out',
-      text: describeUnconfirmed(each),
+      text: describeFinding(each),
     })),
     ...passed.map((each) => ({ name: nameOf(each) })),
     // Another shard's report has those trials.

@@ -5,17 +5,19 @@ import { isDns1123Label } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
-import type { Cluster, ClusterObject, OperatorCommand, OperatorDeployment } from '@naru/testing-core';
+import type { Cluster } from '@naru/testing-core';
 import { OptionError } from '@naru/testing-core/calls';
 import { Discovery, readManifests } from '@naru/testing-core/worker';
 import { runCommands } from '../steps/commands.ts';
 import type { Test } from '../steps/model.ts';
 import type { Suite, SuiteTest } from '../steps/suite.ts';
+import { assignCommands, type GivenOperator, type SuiteOperator } from './deployments.ts';
 import {
   exploreTest,
   generated,
   runOnce,
   StartError,
+  UpdateCrash,
   type Outcome,
   type Settings,
   type TestContext,
@@ -24,14 +26,10 @@ import { flagsByOption } from './flag-names.ts';
 import type { TestResult } from './results.ts';
 import { mostVariedFirst, SuiteBudget } from './suite-budget.ts';
 
-/** Without `deployment`, the command stands in for the only installed Deployment, if there is one. */
-interface GivenOperator extends OperatorCommand {
-  readonly deployment: string | undefined;
-  readonly container: string | undefined;
-  readonly outsideServices: readonly string[] | undefined;
-}
-
-export interface SuiteOptions extends Pick<TestContext, 'clusters' | 'print' | 'remark' | 'replayCommand'> {
+export interface SuiteOptions extends Pick<
+  TestContext,
+  'changesMax' | 'clusters' | 'print' | 'remark' | 'replayCommand'
+> {
   /** Paths, and the contents of stdin. */
   readonly install: readonly (string | Uint8Array)[];
   readonly operator: GivenOperator | undefined;
@@ -47,30 +45,6 @@ export interface SuiteOptions extends Pick<TestContext, 'clusters' | 'print' | '
 
 /** A URL is never taken for manifest text. */
 const sourceOf = (each: string | Uint8Array): object => (typeof each === 'string' ? pathToFileURL(each) : each);
-
-/** @throws UsageError if the manifests have several Deployments, and none is named */
-function withDeployment(
-  given: GivenOperator,
-  installed: readonly ClusterObject[],
-): OperatorCommand | OperatorDeployment {
-  const { deployment: named, container, outsideServices, ...operator } = given;
-  if (named !== undefined) return { ...given, deployment: named };
-  const deployments = installed.filter(({ apiVersion, kind }) => apiVersion === 'apps/v1' && kind === 'Deployment');
-  const [deployment, ...others] = new Set(deployments.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
-  if (others.length > 0)
-    throw new UsageError(
-      ["the manifests have several Deployments; name the operator's with --deployment:", deployment, ...others].join(
-        '\n  ',
-      ),
-    );
-  if (deployment === undefined && container !== undefined)
-    throw new UsageError('--container needs a Deployment, but the manifests of --install have none');
-  if (deployment === undefined && outsideServices !== undefined)
-    throw new UsageError(
-      "--outside-service needs a Deployment in --install; without one, the command has the host's network",
-    );
-  return deployment === undefined ? operator : { ...given, deployment };
-}
 
 async function ensureNamespaces(cluster: Cluster, names: Iterable<string | undefined>): Promise<void> {
   const existing = new Set((await cluster.list('Namespace')).map(({ metadata }) => metadata.name));
@@ -94,7 +68,7 @@ async function prepare(
   suite: Suite,
   options: SuiteOptions,
   stack: AsyncDisposableStack,
-): Promise<{ readonly operator: OperatorCommand | undefined; readonly steps: TestContext['steps'] }> {
+): Promise<{ readonly operator: SuiteOperator | undefined; readonly steps: TestContext['steps'] }> {
   const { kubeconfigPath } = cluster;
   const { namespace: defaultNamespace, namespace = suite.namespace } = options;
   const client = stack.use(new RestClient({ ...(await loadKubeconfig(kubeconfigPath)), userAgent: 'naru-explore' }));
@@ -114,11 +88,12 @@ async function prepare(
   await ensureNamespaces(cluster, [defaultNamespace, ...(await namespacesNamedIn(options.install))]);
   await cluster.apply(suite.crdFiles.map(sourceOf));
   const installed = await cluster.apply(options.install.map(sourceOf), { defaultNamespace });
-  const operator = options.operator && withDeployment(options.operator, installed);
+  const operator = options.operator && assignCommands(options.operator, installed);
   await cluster.apply(suite.manifestFiles.map(sourceOf), { defaultNamespace });
   await runCommands(suite.commands, { ...steps, namespace: 'default' });
   await ensureNamespaces(cluster, [namespace]);
-  return { operator, steps };
+  const standIns = [operator ?? []].flat().flatMap((each) => ('deployment' in each ? each.deployment : []));
+  return { operator, steps: { ...steps, standIns } };
 }
 
 const headings = { passed: 'PASS', failed: 'FAIL', error: 'ERROR', skipped: 'SKIP' } as const;
@@ -167,12 +142,14 @@ export async function runSuite(suite: Suite, options: SuiteOptions): Promise<Tes
     if (performance.now() >= endMs && results.length > 0) return { status: 'skipped', message: 'beyond the budget' };
     await using others = new AsyncDisposableStack();
     const context = contextFor(others);
+    const leftMs = endMs - performance.now();
     const test = await generated(given, operator, settings, context);
     warnOf(test);
     if (!options.hasFaults || operator === undefined) return await runOnce(test, operator, settings, context);
     if (!isTimed) return await exploreTest(test, operator, settings, context);
     const startMs = performance.now();
-    const time = Math.max(endMs - startMs, 1);
+    // Generating the test is charged with at most half of the time.
+    const time = Math.max(endMs - startMs, leftMs / 2, 1);
     const series = budget.seriesFor(time, suite.tests.length - results.length);
     const outcome = await exploreTest(
       test,
@@ -191,7 +168,7 @@ export async function runSuite(suite: Suite, options: SuiteOptions): Promise<Tes
       if (error instanceof OptionError)
         throw new UsageError(`${flagsByOption[error.option] ?? error.option} ${error.problem}`);
       if (error instanceof StartError && start === 'unknown') start = 'fails';
-      return { status: 'error', message: messageOf(error) };
+      return { status: error instanceof UpdateCrash ? 'failed' : 'error', message: messageOf(error) };
     });
     signal.throwIfAborted();
     if (outcome.status !== 'skipped' && start === 'unknown') start = 'works';

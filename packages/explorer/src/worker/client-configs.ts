@@ -7,6 +7,7 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
+import type { Client } from '@naru/client';
 
 interface ClientConfig {
   caBundle?: string;
@@ -26,6 +27,16 @@ export const callingResources: readonly Resource[] = [
   customResourceDefinitions,
   apiServices,
 ];
+
+/** The Services that the API server calls. */
+export async function calledServices(client: Client): Promise<readonly NonNullable<ClientConfig['service']>[]> {
+  const configs = await Promise.all(
+    callingResources.map(async (resource) =>
+      (await client.list(resource)).items.flatMap((each) => clientConfigsOf(resource, each)),
+    ),
+  );
+  return configs.flat().flatMap(({ service }) => service ?? []);
+}
 
 /** @returns parts of the object itself, not copies */
 export function clientConfigsOf(resource: Resource, { webhooks = [], spec }: Caller): readonly ClientConfig[] {

@@ -8,7 +8,7 @@ import type { StandIn } from './stand-in/stand-in.ts';
 /** The context of a call, with the operators under test. */
 export interface ExplorerContext extends CallContext {
   /** The results of `runOperator`, by the ID of their callback. */
-  readonly operators: Map<number, Operator>;
+  readonly operators: Map<number, { readonly operator: Operator; readonly opened: AsyncDisposable }>;
   /** The open stand-ins of `runOperator` and `explore`. */
   readonly standIns: Set<StandIn>;
   readonly certManager: CertManager;

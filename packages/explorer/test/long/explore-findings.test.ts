@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { configMaps, isNotFound, isStatusError, type ConfigMap } from '@naru/api';
+import { configMaps, isNotFound, jobs, isStatusError, type ConfigMap } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster, type Cluster, type ExploreOptions, type ExploreReport, type ExploreSubject } from '@naru/naru';
 import t, { containing } from '@naru/testkit/tap';
@@ -89,6 +89,13 @@ async function explore(
 
 const copySize: Reconcile = async (size, { write }) => await write('state', { size });
 
+const task = {
+  apiVersion: 'batch/v1',
+  kind: 'Job',
+  metadata: { name: 'task' },
+  spec: { template: { spec: { restartPolicy: 'Never', containers: [{ name: 'task', image: 'task' }] } } },
+};
+
 interface Case {
   readonly title: string;
   readonly operatorOf: (hasBug: boolean) => Reconcile;
@@ -166,15 +173,18 @@ const cases: readonly Case[] = [
     operatorOf:
       (hasBug) =>
       async (_, { client, read, write }) => {
-        if (hasBug || (await read('done')) === undefined) await write('task', {});
+        if (hasBug || (await read('done')) === undefined)
+          await client.patch(jobs, 'task', 'apply', task, { ...inDefault, fieldManager: 'test' });
         await write('done', { task: 'yes' });
-        await client.delete(configMaps, 'task', inDefault).catch((error: unknown) => assert.ok(isNotFound(error)));
+        await client
+          .delete(jobs, 'task', { ...inDefault, body: { propagationPolicy: 'Background' } })
+          .catch((error: unknown) => assert.ok(isNotFound(error)));
       },
     sizes: ['1'],
-    options: { faults: ['restart'], targets: ['ConfigMap/task'] },
-    fault: 'stopped after deleting ConfigMap/task',
-    differences: ['ConfigMap/task was deleted 2 times instead of once'],
-    damage: 'delete ConfigMap/task: 200',
+    options: { faults: ['restart'], targets: ['Job/task'] },
+    fault: 'stopped after deleting Job/task',
+    differences: ['Job/task was deleted 2 times instead of once'],
+    damage: 'delete Job/task: 200',
   },
 ];
 
@@ -225,10 +235,14 @@ await t.test('a fault that is not triggered is retried, and the report says why'
   t.match(summary, containing('Not tried: 1 fault not triggered', '}: there was no such request in step 1'));
 });
 
-await t.test('a replay that passes runs once', async (t) => {
+await t.test('a replay is repeated, so that it shows a failure that depends on timing', async (t) => {
   let runs = 0;
-  const report = await explore(copySize, ['1'], { replay: { type: 'restart' }, invariant: () => runs++ });
-  t.strictSame([report.ok, runs], [true, 3]);
+  // Two runs are without faults.
+  const report = await explore(copySize, ['1'], {
+    replay: { type: 'restart' },
+    invariant: () => assert.ok(++runs < 5),
+  });
+  t.strictSame([report.failures.length, runs], [1, 5]);
 });
 
 await t.test('an error loop without faults is a warning', async (t) => {

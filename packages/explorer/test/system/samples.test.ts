@@ -52,12 +52,12 @@ await t.test('each refused sample is named, and ignored samples do not pass', as
     'ours.yaml': ours,
   };
   const cwd = t.testdir({ 'crd.yaml': DEFINITION, bad, 'foreign.yaml': foreign });
-  t.match(await explore(cwd, 'bad'), {
+  t.match(await explore(cwd, 'bad', '--patience=1s'), {
     code: 2,
     stdout:
       /refused:\n.*bad\/field\.yaml: .*unknown field "speed".*\n.*bad\/kind\.yaml: .*no matches for kind "Raft".*\n {2}Correct/u,
   });
-  t.match(await explore(cwd, 'foreign.yaml', '--faults=none'), {
+  t.match(await explore(cwd, 'foreign.yaml', '--patience=1s'), {
     code: 2,
     stdout: /ignored every sample:\n +foreign\.yaml: /u,
   });

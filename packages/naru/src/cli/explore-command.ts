@@ -23,6 +23,7 @@ import {
   OUTSIDE_SERVICE_SYNTAX,
   parseOutsideService,
   runSuite,
+  splitWords,
   whyNotRunnable,
   type Settings,
   type SuiteOptions,
@@ -35,6 +36,7 @@ import { command } from './command.ts';
 import { decodeReplay, encodeReplay, replayWord } from './replay-words.ts';
 
 const INTERRUPTED_EXIT = 130;
+const DEFAULT_CHANGES = 2;
 /** For a repeatable flag whose values may contain commas. No argument contains this character. */
 const UNSPLIT = '\0';
 
@@ -50,11 +52,17 @@ const exploreFlags = {
       "The namespace of the tests, and of manifests that name none. (default the suite's for the tests, and default for manifests)",
   },
   deployment: {
-    type: 'string',
+    type: 'list',
     description:
-      'The Deployment whose pod the command stands in for, as NAME or NAMESPACE/NAME. (default the only one in --install)',
+      'The Deployments whose pods COMMAND stands in for, as NAME or NAMESPACE/NAME. (default all without a --command, if they run the same program)',
   },
-  container: { type: 'string', description: "The operator's container in that Deployment, if it has several." },
+  container: { type: 'string', description: "The operator's container in those Deployments, if they have several." },
+  command: {
+    type: 'list',
+    separator: UNSPLIT,
+    description:
+      'The command of one Deployment, as DEPLOYMENT=COMMAND or DEPLOYMENT:CONTAINER=COMMAND. It is split into words as by a shell. Repeatable.',
+  },
   'outside-service': {
     type: 'list',
     description:
@@ -71,6 +79,11 @@ const exploreFlags = {
     min: 1,
     description: "Replaces the assert timeout of Chainsaw's configuration.",
   },
+  changes: {
+    type: 'integer',
+    min: 0,
+    description: `How many fields of each sample to increase, to switch and to remove. With 0, samples are not updated. (default ${DEFAULT_CHANGES})`,
+  },
   faults: {
     type: 'list',
     suggestions: [...faultTypes, 'none'],
@@ -84,7 +97,7 @@ const exploreFlags = {
   budget: {
     type: 'list',
     description:
-      'When to start no further trial: a duration for all tests, such as 10m, and trials=N or failures=N for each test. A test stops at 3 failures unless failures=N is given. Merged faults are tried only with a duration or trials=N.',
+      'When to start no further trial: a duration for all tests, such as 10m, and trials=N or failures=N for each test. A test stops at 3 different failures unless failures=N is given. Merged faults are tried only with a duration or trials=N.',
   },
   shard: { type: 'string', description: "The part of each test's trials to run, such as 2/4." },
   seed: { type: 'integer', description: 'Shuffles equally promising trials. (default 0, which keeps their order)' },
@@ -97,7 +110,7 @@ const exploreFlags = {
     type: 'duration',
     min: 1,
     description:
-      "How long to wait for the operator's progress; must exceed its retry delays. If set, every trial also waits this long for late damage. (default 3s)",
+      "How long to wait for the operator's progress; must exceed its retry delays. If set, every trial also waits this long for late damage. (default 3s, or more if the operator is seen to pause)",
   },
   timeout: {
     type: 'duration',
@@ -129,6 +142,7 @@ type Values = FlagValues<typeof exploreFlags>;
 type FlagName = keyof Values;
 
 const trialFlags: readonly FlagName[] = [
+  'changes',
   'target',
   'ignore',
   'budget',
@@ -139,7 +153,6 @@ const trialFlags: readonly FlagName[] = [
   'parallel',
   'allowed-exit-code',
 ];
-const operatorFlags: readonly FlagName[] = ['deployment', 'container', 'outside-service'];
 /** They choose the trials or their reports, so a replay's command line leaves them out. */
 const planFlags: readonly string[] = [
   'test',
@@ -192,16 +205,30 @@ function settingsOf({ faults, target, ignore, budget, shard, seed, replay, patie
   };
 }
 
+function parseCommand(text: string): NonNullable<SuiteOptions['operator']>['others'][number] {
+  const [, deployment, container, line = ''] = /^([a-z\d./-]+)(?::([a-z\d-]+))?=(.*)$/su.exec(text) ?? [];
+  try {
+    // On Windows, a backslash is part of a path.
+    const words = splitWords(process.platform === 'win32' ? line.replaceAll('\\', '\\\\') : line);
+    if (deployment !== undefined && words.length > 0) return { deployment, container, command: words };
+  } catch (error) {
+    throw invalidArgument('command', text, messageOf(error));
+  }
+  throw invalidArgument('command', text, 'must be DEPLOYMENT=COMMAND, such as webhook=./bin/webhook');
+}
+
 function operatorOf(words: readonly string[], values: Values): SuiteOptions['operator'] {
   const allowedExitCodes = values['allowed-exit-code']?.map((each) => {
     if (/^\d{1,3}$/u.test(each) && Number(each) <= 255) return Number(each);
     throw invalidArgument('allowed-exit-code', each, 'must be an integer from 0 to 255');
   });
-  const { deployment, container, 'outside-service': outsideServices } = values;
+  const { deployment: deployments, container, 'outside-service': outsideServices } = values;
   const malformed = outsideServices?.find((each) => parseOutsideService(each) === undefined);
   if (malformed !== undefined || outsideServices?.length === 0)
     throw invalidArgument('outside-service', malformed ?? '', `must be ${OUTSIDE_SERVICE_SYNTAX}`);
-  return words.length === 0 ? undefined : { command: words, deployment, container, outsideServices, allowedExitCodes };
+  const others = values.command?.map(parseCommand) ?? [];
+  if (words.length + others.length === 0) return undefined;
+  return { command: words, deployments, container, others, outsideServices, allowedExitCodes };
 }
 
 async function readInstall(
@@ -240,10 +267,11 @@ async function writeReport(flag: 'junit' | 'json', file: string | undefined, tex
 export const exploreCommand = command({
   summary: 'Test an operator on its samples or its kuttl or Chainsaw tests, with a fault at each request',
   details: `Starts a cluster in this process, applies the manifests of --install, and runs COMMAND in place of
-their Deployment's pod. Each test runs without faults, and then with crashes, failed requests and late
+their Deployments' pods. Each test runs without faults, and then with crashes, failed requests and late
 watch events. A trial fails if the objects end up different.
 
   naru explore config/samples --install dist/install.yaml -- ./bin/manager
+  naru explore samples --install config --command controller=./controller --command webhook=./webhook
 
 TESTS may be samples: files or directories of plain manifests, from which one test is generated. It
 may also be a directory with chainsaw-test.yaml or kuttl's numbered steps, a directory of those, or a
@@ -270,7 +298,8 @@ invalid or a test cannot be explored, for example because it fails without fault
       if (name !== undefined) throw new UsageError(`--${name} has no effect ${reason}`);
     };
     if (!hasFaults) refuse(trialFlags, 'with --faults none');
-    if (operator === undefined) refuse(operatorFlags, 'without a command after --');
+    if (words.length === paths.length) refuse(['deployment', 'container'], 'without a command after --');
+    if (operator === undefined) refuse(['outside-service'], 'without a command after --');
     const [problem] = values.namespace === undefined ? [] : isDns1123Label(values.namespace);
     if (problem !== undefined) throw invalidArgument('namespace', values.namespace ?? '', problem);
     const settings = settingsOf(hasFaults ? values : { ...values, faults: undefined });
@@ -280,15 +309,18 @@ invalid or a test cannot be explored, for example because it fails without fault
       const suite = loadSuite(paths, values.test ?? [], env, values);
       if (settings.replay !== undefined && suite.tests.length > 1)
         throw new UsageError('--replay needs one test; name it with --test');
-      if (operator === undefined && suite.tests.some(({ generate }) => generate !== undefined))
+      const hasSamples = suite.tests.some(({ generate }) => generate !== undefined);
+      if (!hasSamples) refuse(['changes'], 'without samples');
+      if (operator === undefined && hasSamples)
         throw new UsageError('samples need an operator; name its command after --');
       for (const each of suite.warnings) remark(`warning: ${each}`);
       const install = await readInstall(values.install ?? [], context);
       // A path that cannot be written fails now, and no report of an earlier run outlasts an interruption.
       for (const flag of ['junit', 'json'] as const) await writeReport(flag, values[flag], '');
-      const [program] = operator?.command ?? [];
-      const reason = program === undefined ? undefined : whyNotRunnable(program, context.cwd, env);
-      if (reason !== undefined) throw new UsageError(`the operator's program "${program}" ${reason}`);
+      for (const [program] of [operator ?? [], operator?.others ?? []].flat().map((each) => each.command)) {
+        const reason = program === undefined ? undefined : whyNotRunnable(program, context.cwd, env);
+        if (reason !== undefined) throw new UsageError(`the operator's program "${program}" ${reason}`);
+      }
       const kept = flags
         .filter(({ name }) => !planFlags.includes(name))
         .flatMap(({ name, value }) => (name === 'verbose' ? `--${name}=${value}` : [`--${name}`, value]));
@@ -299,6 +331,7 @@ invalid or a test cannot be explored, for example because it fails without fault
         hasFaults,
         settings,
         startCluster: async () => await startCluster({ nodes: values.nodes, signal }),
+        changesMax: hasFaults ? (values.changes ?? DEFAULT_CHANGES) : 0,
         clusters: values.parallel ?? 1,
         isVerbose: values.verbose,
         env,
@@ -307,7 +340,8 @@ invalid or a test cannot be explored, for example because it fails without fault
         remark,
         replayCommand({ name }, fault) {
           const selection = [...(suite.hasSeveralTests ? ['--test', name] : []), '--replay', encodeReplay(fault)];
-          const args = ['explore', ...paths, ...kept, ...selection, '--', ...(operator?.command ?? [])];
+          const last = operator?.command ?? [];
+          const args = ['explore', ...paths, ...kept, ...selection, ...(last.length > 0 ? ['--', ...last] : [])];
           return [invocation(context), ...args.map((each) => replayWord(each))].join(' ');
         },
       });

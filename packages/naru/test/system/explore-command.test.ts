@@ -20,7 +20,7 @@ spec:
   selector: { matchLabels: { app: ${name} } }
   template:
     metadata: { labels: { app: ${name} } }
-    spec: { containers: [{ name: main, image: unused, args: [from-${name}] }] }
+    spec: { containers: [{ name: main, image: ${name}, args: [from-${name}] }] }
 ---`;
 
 /** Marks the ConfigMap `wish` as done, and only then creates `result`, so a crash between the two writes loses that. */
@@ -191,6 +191,20 @@ webhooks:
   });
 });
 
+await t.test('a write waits for its kind until its timeout', async (t) => {
+  const definition = `{ apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: { name: tickets.example.com },
+    spec: { group: example.com, scope: Namespaced, names: { kind: Ticket, plural: tickets },
+      versions: [{ name: v1, served: true, storage: true, schema: { openAPIV3Schema: { type: object } } }] } }`;
+  const later = "{ script: 'sleep 3; kubectl create --validate=false -f crd.txt --cache-dir=cache', background: true }";
+  const ticket = '{ apiVersion: example.com/v1, kind: Ticket, metadata: { name: a } }';
+  const cwd = t.testdir({
+    tmp: {},
+    'crd.txt': definition,
+    '00-create.yaml': kuttl('TestStep', `commands: [${later}]`) + ticket,
+  });
+  t.match(await explore(cwd, ['.', '--faults=none', '--nodes=0']), { code: 0 });
+});
+
 await t.test('a finding has exit status 1, reports, and a command line that replays it', async (t) => {
   const cwd = t.testdir({ tmp: {}, 'operator.mjs': OPERATOR, "it's": wish });
   const flags = [
@@ -204,7 +218,7 @@ await t.test('a finding has exit status 1, reports, and a command line that repl
   ];
   const { code, stdout, stderr } = await explore(cwd, ["it's", ...flags, ...operator]);
   t.equal(code, 1, stderr);
-  t.match(stderr, /^it's: 0 of 1 trials, 0 failed$/mu);
+  t.match(stderr, /^it's: 0 of 1 trials, 0 failed; run \d, starting the operator$/mu);
   t.match(
     stdout,
     /^Failed: stopped after updating ConfigMap\/wish.*\n.* after step 1 \(00-wish\)\n.*\n.*ConfigMap\/result/mu,

@@ -1,5 +1,5 @@
 /** Compares the objects of two runs, except for the fields that may differ without a fault. */
-import { getOrInsert, isJsonObject, type Stored } from '@naru/api';
+import { getOrInsert, isJsonObject, wellKnownLabels, type Stored } from '@naru/api';
 import { isIncidental, TOUCH_LABEL } from '../faults/fault.ts';
 
 export interface Observed {
@@ -15,6 +15,10 @@ export interface State {
   readonly changed: ReadonlyMap<string, Observed | undefined>;
   /** The last version of each object that has been deleted in this run, except together with its owner. */
   readonly deleted: readonly Stored[];
+  /** Those of `deleted` that were created in the same step. */
+  readonly shortLived: ReadonlySet<Stored>;
+  /** What the operator has asked to delete, as `KIND/NAME`, or `KIND/` for a collection. */
+  readonly deletionRequests: ReadonlySet<string>;
   /** The kinds that the operator has written. */
   readonly written: ReadonlySet<string>;
 }
@@ -46,7 +50,11 @@ const VALUE_CHARACTERS_MAX = 200;
 /** Upstream's name generator keeps this much of the prefix, and appends five characters. */
 const GENERATED_PREFIX_MAX = 58;
 /** Like all objects that a controller owns, these follow from others, and count only if the operator writes their kind. */
-const derivedKinds: ReadonlySet<string> = new Set(['Endpoints', 'IPAddress', 'Node']);
+const derivedKinds: ReadonlySet<string> = new Set(['APIService', 'Endpoints', 'IPAddress', 'Node']);
+/** The endpoints of a Service with a selector follow from its pods, in the order of their IP addresses. */
+const isClusterEndpoints = ({ labels = {} }: Stored['metadata']): boolean =>
+  labels['endpoints.kubernetes.io/managed-by'] === 'endpoint-controller' ||
+  labels[wellKnownLabels.endpointSliceManagedBy] === 'endpointslice-controller.k8s.io';
 /** Counters, and values that the cluster allocates. Two fault-free runs can agree on them by chance. */
 const arbitraryPaths: readonly RegExp[] = [
   /^metadata\.(?:managedFields|generation|name)$|\.resourceVersion$/u,
@@ -66,10 +74,10 @@ const arbitraryText: readonly (readonly [RegExp, string])[] = [
 const ancestorsOf = (path: string): readonly string[] =>
   Array.from(path.matchAll(/[.[]|$/gu), ({ index }) => path.slice(0, index)).toReversed();
 
-function isGenerated({ name, generateName = '' }: Stored['metadata']): boolean {
+/** The random part of a name that the API server has generated. */
+export function suffixOf({ name, generateName = '' }: Stored['metadata']): string | undefined {
   const prefix = generateName.slice(0, GENERATED_PREFIX_MAX);
-  const hasSuffix = prefix !== '' && name.startsWith(prefix) && name.length === prefix.length + 5;
-  return hasSuffix || name.search(uuids) !== -1;
+  return prefix !== '' && name.startsWith(prefix) && name.length === prefix.length + 5 ? name.slice(-5) : undefined;
 }
 
 type Leaf = readonly [path: string, value: unknown];
@@ -103,7 +111,7 @@ export function leavesOf(object: Stored): readonly Leaf[] {
 }
 
 const whereIs = (namespace: string): string => (['', 'default'].includes(namespace) ? '' : ` in ${namespace}`);
-const kindOf = (label: string): string => label.slice(0, label.indexOf('/'));
+export const kindOf = (label: string): string => label.slice(0, label.indexOf('/'));
 
 /** Whether one of the rules names the field or a parent of it. */
 const covers = (rules: ReadonlySet<string>, label: string, path: string): boolean =>
@@ -144,8 +152,17 @@ export class Comparison {
       ...changed.values().flatMap((each) => (each === undefined ? [] : [each.object])),
       ...deleted,
     ]);
+    const uids = new Set(objects.map(({ metadata }) => metadata.uid));
+    const isGenerated = (metadata: Stored['metadata']): boolean =>
+      suffixOf(metadata) !== undefined || metadata.name.match(uuids)?.some((each) => uids.has(each)) === true;
     const names = new Set(objects.flatMap(({ metadata }) => (isGenerated(metadata) ? [] : metadata.name)));
     this.#stable = this.#stable?.intersection(names) ?? names;
+  }
+
+  /** Call it if the runs so far may have missed objects. */
+  forget(): void {
+    this.#stable = undefined;
+    this.learned.clear();
   }
 
   /** For the report. */
@@ -170,6 +187,13 @@ export class Comparison {
     return covers(this.#ignore, label, path);
   }
 
+  /** An object that belongs to one of the operator's own pods is replaced together with that pod, so replacing it is no damage. */
+  isReplaceable({ metadata }: Stored): boolean {
+    return (
+      metadata.ownerReferences?.some(({ kind, name }) => kind === 'Pod' && this.#ignore.has(`Pod/${name}`)) === true
+    );
+  }
+
   /** How a report names an object. Undefined if it is not compared. */
   subjectOf(
     object: Stored,
@@ -182,16 +206,19 @@ export class Comparison {
 
   /**
    * The differences that count although the operator has never seen one step. It may then lack the objects of that step, keep one
-   * that they would have replaced, and have other counters in its metadata and status.
+   * that they would have replaced, and have other counters in its metadata, its status, and the names of such objects.
    * @param skipped the differences between the states before and after that step
    */
   despiteSkipped(expected: State, actual: State, skipped: readonly Difference[]): readonly Difference[] {
     const all = this.differences(expected, actual);
     const unseen = new Set(skipped.flatMap(({ label, surplus = 0 }) => (surplus > 0 ? label : [])));
-    const replaced = new Set(all.flatMap(({ label, surplus = 0 }) => (surplus < 0 ? kindOf(label) : [])));
+    const kindsOf = (differences: readonly Difference[], sign: number): ReadonlySet<string> =>
+      new Set(differences.flatMap(({ label, surplus = 0 }) => (Math.sign(surplus) === sign ? kindOf(label) : [])));
+    const replaced = kindsOf(all, -1);
+    const renamed = kindsOf(all, 1).intersection(kindsOf(skipped, 1));
     return all.filter(({ label, path, surplus = 0 }) => {
       if (path !== undefined) return !label.endsWith('/*') && !/^(?:metadata|status|revision|created)\b/u.test(path);
-      return surplus < 0 ? !unseen.has(label) : !replaced.has(kindOf(label));
+      return surplus < 0 ? !unseen.has(label) && !renamed.has(kindOf(label)) : !replaced.has(kindOf(label));
     });
   }
 
@@ -237,7 +264,8 @@ export class Comparison {
 
   #labelOf({ kind, metadata }: Stored, isStable: boolean, written: ReadonlySet<string>): string | undefined {
     const isDerived = derivedKinds.has(kind) || metadata.ownerReferences?.some(({ controller }) => controller);
-    if (isIncidental(kind) || (isDerived === true && !written.has(kind))) return undefined;
+    if (isIncidental(kind) || isClusterEndpoints(metadata) || (isDerived === true && !written.has(kind)))
+      return undefined;
     const label = `${kind}/${isStable ? metadata.name : '*'}`;
     return [kind, label, `${kind}/${metadata.name}`].some((each) => this.#ignore.has(each)) ? undefined : label;
   }
@@ -268,7 +296,8 @@ export class Comparison {
       const group: Group = groups.get(id) ?? { label, namespace, names: [], fields: new Map() };
       groups.set(id, group);
       group.names.push(metadata.name);
-      for (const [path, value] of [...leavesOf(object), ...(isStable ? [[CREATED, created] as const] : [])]) {
+      const origin = isStable && !this.isReplaceable(object) ? [[CREATED, created] as const] : [];
+      for (const [path, value] of [...leavesOf(object), ...origin]) {
         // A fault may change the number of updates, but not whether the status is up to date.
         const isGeneration = path.endsWith('.observedGeneration');
         const shown = isGeneration ? (value === metadata.generation ? 'current' : 'outdated') : value;

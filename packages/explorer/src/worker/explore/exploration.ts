@@ -13,23 +13,29 @@ import {
   type Callback,
 } from '@naru/testing-core/calls';
 import { embeddedOf, timeoutMsOf, timeoutRule } from '@naru/testing-core/worker';
-import { DEFAULT_PATIENCE_MS, type Budget, type RunResult } from '../../explore/schedule.ts';
+import { Patience } from '../../explore/patience.ts';
+import type { Budget, RunResult } from '../../explore/schedule.ts';
 import type { OperatorControl, StandInSpec } from '../../launcher.ts';
 import { optionName } from '../../names.ts';
 import type { ExplorerContext } from '../context.ts';
 import { checkFault, faultTypes, targetRule } from '../faults/fault.ts';
-import { connectOperator, operatorRules } from '../faults/operator-calls.ts';
+import { operatorRules } from '../faults/operator-calls.ts';
+import { checkDeployment, openPrograms } from '../faults/programs.ts';
 import { startingPoint } from '../stand-in/starting-point.ts';
 import { Comparison } from './comparison.ts';
+import { compareSteps } from './equal-steps.ts';
 import { Journal } from './journal.ts';
 import { planTrials, type Plan } from './plan.ts';
 import { WATCH_SIGNATURE } from './recovery.ts';
 import { learn, type Reference } from './reference.ts';
-import type { RunOptions } from './run.ts';
+import type { SharedOptions } from './run.ts';
 import { runTrials } from './trials.ts';
 
 /** The result of the runs without faults. */
-export interface Learned extends Plan, Pick<ExploreReport, 'inapplicable' | 'ignored' | 'warnings' | 'missedScenario'> {
+export interface Learned
+  extends Plan, Pick<ExploreReport, 'inapplicable' | 'ignored' | 'warnings' | 'missedScenario' | 'unequalSteps'> {
+  /** The longest that any step has waited for progress. */
+  readonly waitedMs: number;
   readonly budget: Budget;
   readonly elapsedMs: number;
 }
@@ -63,11 +69,13 @@ function checkExploreOptions(options: ExploreSettings): void {
     replay: record,
     names: record,
     series: record,
+    equalSteps: arrayOf(record, '{ updated, created }'),
   });
   const ms = integer(0, Number.MAX_SAFE_INTEGER);
   checkOptions(options.series ?? {}, { covered: texts, newMs: ms, restMs: ms });
   checkOptions(options.names ?? {}, { steps: texts, options: textsByName });
   const count = integer(1, Number.MAX_SAFE_INTEGER);
+  for (const pair of options.equalSteps ?? []) checkOptions(pair, { updated: count, created: count });
   checkOptions(options.budget ?? {}, { trials: count, time: timeoutRule, failures: count });
   if (options.replay !== undefined) checkFault(options.replay, 'explore');
 }
@@ -101,7 +109,7 @@ async function beginExploration(
   context: ExplorerContext,
   callbacks: Callbacks,
   options: ExploreSettings,
-  spec: StandInSpec | undefined,
+  specs: readonly StandInSpec[],
 ): Promise<Learned> {
   checkExploreOptions(options);
   const { backend, invoke } = context;
@@ -111,25 +119,25 @@ async function beginExploration(
   context.exploration = {};
   stack.defer(() => void (context.exploration = context.scenario = undefined));
   const startMs = performance.now();
-  const { proxy, standIn } = stack.use(await connectOperator(context, { ...options, standIn: spec }, 'explore'));
+  const opened = stack.use(await openPrograms(context, options, specs, 'explore'));
+  const { programs } = opened;
+  if (options.replay !== undefined) checkDeployment(options.replay, programs);
   const timeoutMs = timeoutMsOf(options.timeout);
   const original = await cluster.snapshot();
   stack.defer(async () => await cluster.restore(original));
   const snapshot =
-    standIn === undefined
+    specs.length === 0
       ? original
-      : await startingPoint(cluster, { context, proxy, standIn, control: callbacks.control, timeoutMs });
+      : await startingPoint(cluster, { context, programs, control: callbacks.control, timeoutMs });
   const journal = new Journal(snapshot);
   stack.use(cluster.feed.subscribe((write) => journal.record(write)));
-  const comparison = new Comparison(
-    (key) => journal.initial(key),
-    [...(options.ignore ?? []), ...((await standIn?.ownObjects()) ?? [])],
-  );
-  const base: RunOptions = {
+  const ownObjects = await Promise.all(programs.map(async ({ standIn }) => (await standIn?.ownObjects()) ?? []));
+  const patience = new Patience(options.patience === undefined ? undefined : timeoutMsOf(options.patience));
+  const comparison = new Comparison((key) => journal.initial(key), [...(options.ignore ?? []), ...ownObjects.flat()]);
+  const base: SharedOptions = {
     context,
     cluster,
-    proxy,
-    standIn,
+    programs,
     snapshot,
     journal,
     comparison,
@@ -138,14 +146,16 @@ async function beginExploration(
     abortScenario: (reason) => void invoke(callbacks.abortScenario, reason).catch(() => undefined),
     invariant: async () => await invoke(callbacks.invariant),
     timeoutMs,
-    patienceMs: timeoutMsOf(options.patience ?? DEFAULT_PATIENCE_MS),
+    patience,
     names: options.names,
-    isPatient: options.patience !== undefined,
+    isPatient: patience.isGiven,
     knownIdleAfter: new Set([WATCH_SIGNATURE]),
     sleeps: { mayEndEarly: true },
   };
-  const reference = await learn(base);
+  const reference = await learn(base, opened.hollowWebhooks);
   const plan = planOf(reference, options);
+  const pairs = options.replay === undefined ? (options.equalSteps ?? []) : [];
+  const { unequalSteps, warnings } = compareSteps(pairs, reference, comparison, options.names);
   const running = stack.move();
   context.exploration = {
     async runTrials(faults) {
@@ -159,7 +169,9 @@ async function beginExploration(
     ...plan,
     missedScenario: reference.missedScenario,
     ignored: comparison.ignored,
-    warnings: [...(standIn?.warnings ?? []), ...reference.warnings],
+    warnings: [...opened.warnings(), ...reference.warnings, ...warnings],
+    unequalSteps,
+    waitedMs: patience.longMs,
     budget: { ...counts, series: options.series, timeMs: time === undefined ? undefined : timeoutMsOf(time) },
     elapsedMs: performance.now() - startMs,
   };

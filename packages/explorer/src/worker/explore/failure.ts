@@ -1,9 +1,21 @@
 /** Describes a failed run for the report. */
-import type { ExploreFailure, Fault } from '@naru/testing-core';
+import type { Fault } from '@naru/testing-core';
+import type { UngroupedFailure } from '../../explore/failure-groups.ts';
 import type { Names } from '../../names.ts';
-import { describeCall, describeFault, isEvent, isIncidental, isWrite, type Call } from '../faults/fault.ts';
+import {
+  describeCall,
+  describeFault,
+  isDiscovery,
+  isEvent,
+  isIncidental,
+  isWatchFault,
+  isWrite,
+  prefixOf,
+  type Call,
+} from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
-import { excerptOf, sizeOf } from './output.ts';
+import { kindOf, type Difference } from './comparison.ts';
+import { excerptOf, sizeOf, withoutNumbers } from './output.ts';
 import { writeAfter, type PlanOptions } from './plan.ts';
 import type { Run } from './run.ts';
 
@@ -51,8 +63,17 @@ function damageOf(after: readonly Call[], { differences }: Run, { calls, isStabl
     : (suspects.find(({ length }) => length > 0) ?? []).slice(0, DAMAGING_WRITES_MAX);
 }
 
+/** The first call of each process after each of its restarts. */
+const firstAfterRestarts = (calls: readonly Call[]): ReadonlySet<Call> =>
+  new Set(
+    Map.groupBy(calls, ({ deployment, restarts }) => `${deployment} ${restarts}`)
+      .values()
+      .flatMap(([first]) => (first?.restarts ? [first] : [])),
+  );
+
 function requestsOf(run: Run, armed: ArmedFault | undefined, reference: Reference): string[] {
-  const calls = run.calls.filter((each) => !isIncidental(each.kind));
+  const calls = run.calls.filter((each) => !isIncidental(each.kind) && !isDiscovery(each));
+  const restarts = firstAfterRestarts(calls);
   const affected = armed === undefined ? [] : affectedBy(armed, calls);
   const at = affected[0] === undefined ? Infinity : calls.indexOf(affected[0]);
   const after = calls.slice(at + 1);
@@ -62,29 +83,56 @@ function requestsOf(run: Run, armed: ArmedFault | undefined, reference: Referenc
     ...affected,
     ...after.filter(isWrite).slice(0, WRITES_AFTER_FAULT),
     ...damage,
+    ...restarts,
     ...calls.slice(-LAST_CALLS),
   ]);
   return calls.flatMap((call, i) => {
     const mark = affected.includes(call) ? '   <- the fault' : damage.includes(call) ? '   <- the damage' : '';
-    if (shown.has(call)) return describeCall(call) + mark;
+    const restart = restarts.has(call) ? [`${prefixOf(call.deployment)}--- the operator has restarted ---`] : [];
+    if (shown.has(call)) return [...restart, describeCall(call) + mark];
     const next = calls[i + 1];
     return next !== undefined && shown.has(next) ? '...' : [];
   });
 }
 
+/** What has gone wrong, without the names, values and steps in which the trials of one bug differ. */
+function symptomsOf({ failure, differences }: Run, armed: ArmedFault | undefined): string[] {
+  // One handler often gets the events of all kinds.
+  const watched = armed !== undefined && isWatchFault(armed.fault) ? armed.trigger?.kind : undefined;
+  const isOnlyWatched = differences.every(({ label }) => kindOf(label) === watched);
+  const symptomOf = ({ label, path, surplus = 0 }: Difference): string =>
+    `${isOnlyWatched ? armed?.fault.type : kindOf(label)} ${path?.replaceAll(/\[\d+\]/gu, '[]') ?? Math.sign(surplus)}`;
+  if (differences.length > 0) return [...new Set(differences.map(symptomOf))];
+  const reason = (failure?.reason ?? '').replace(/^step .*?: /u, '');
+  return [withoutNumbers(reason)];
+}
+
 /** @param run one that has failed, and has had this fault among others */
-export async function failureOf(replay: Fault, run: Run, reference: Reference, names: Names): Promise<ExploreFailure> {
+export async function failureOf(
+  replay: Fault,
+  run: Run,
+  reference: Reference,
+  names: Names,
+): Promise<UngroupedFailure> {
   const { failure, differences, outputFile } = run;
   const armed = run.armed.find(({ fault }) => fault === replay);
   const describe = ({ fault, trigger }: ArmedFault): string =>
     describeFault(fault, trigger, writeAfter(fault, reference), names);
   const others = run.armed.filter((each) => each !== armed && each.hasHappened);
+  const prefix = prefixOf((run.crashed ?? armed)?.deployment);
+  const output = await excerptOf(outputFile, {
+    offset: run.outputAtFault,
+    hasCrashed: run.crashed !== undefined,
+    prefix,
+  });
+  const crash = `crash ${prefix}${withoutNumbers(output.split('\n')[0] ?? '')}`;
   return {
+    symptoms: run.crashed === undefined ? symptomsOf(run, armed) : [crash],
     fault: armed?.hasHappened === true ? describe(armed) : 'none: the run failed before its fault',
     reason: [failure?.reason ?? '', ...others.map((each) => `another fault of this run: ${describe(each)}`)].join('\n'),
     differences: differences.map(({ text }) => text),
     requests: requestsOf(run, armed, reference),
-    output: await excerptOf(outputFile, run.outputAtFault, run.hasCrashed),
+    output,
     ...(sizeOf(outputFile) > 0 && { outputFile }),
     replay,
   };

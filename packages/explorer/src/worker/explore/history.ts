@@ -1,10 +1,15 @@
 /** Finds damage that the objects at the end of a step do not show: values that were replaced, and objects that were deleted. */
-import { leavesOf, uuids, type Comparison, type Difference, type State } from './comparison.ts';
+import type { Pod, Stored } from '@naru/api';
+import { kindOf, leavesOf, uuids, type Comparison, type Difference, type State } from './comparison.ts';
 
 /** These follow from the passing of time, from errors, from other objects, or from the start of a webhook server. */
 const transientPaths = /(?:uid|UID|[mM]essage|caBundle)$|\.conditions\[/u;
-/** The seconds, milliseconds, microseconds or nanoseconds since the epoch. */
-const epochTime = /^[12]\d{9}(?:\d{3}){0,3}$/u;
+/** RFC 3339, or the seconds, milliseconds, microseconds or nanoseconds since the epoch. */
+const time = /^(?:\d{4}-\d\d-\d\dT|[12]\d{9}(?:\d{3}){0,3}$)/u;
+
+/** An object that is deleted in the step of its creation has had no effect, unless it has run a task. */
+const isTask = (object: Stored): boolean =>
+  object.kind === 'Job' || (object.kind === 'Pod' && (object as Stored<Pod>).spec?.restartPolicy !== 'Always');
 
 const times = (count: number): string => (count === 1 ? 'once' : `${count} times`);
 
@@ -39,6 +44,8 @@ export class History {
     const deleted = [...deletions].flatMap(([subject, { length, 0: first }]) => {
       const expected = Math.max(0, ...usual.map((past) => past.deletions.get(subject)?.length ?? 0));
       if (first === undefined || length <= expected) return [];
+      // The control plane's deletions only follow from other changes, which are compared themselves.
+      if (![first.label, `${kindOf(first.label)}/`].some((each) => state.deletionRequests.has(each))) return [];
       const text = `${subject} was deleted ${times(length)}${expected === 0 ? ', but never without faults' : ` instead of ${times(expected)}`}`;
       return { label: first.label, path: undefined, text };
     });
@@ -57,7 +64,7 @@ export class History {
     return usual;
   }
 
-  #pastOf({ changed, deleted, written }: State): Past {
+  #pastOf({ changed, deleted, shortLived, written }: State): Past {
     const comparison = this.#comparison;
     const fields = new Map<string, Difference | undefined>();
     for (const observed of changed.values()) {
@@ -69,7 +76,7 @@ export class History {
           comparison.isVarying(label, path) || (typeof value === 'string' && value.search(uuids) !== -1),
       );
       for (const [path, last] of varying) {
-        if (transientPaths.test(path) || epochTime.test(String(last)) || comparison.isExcluded(label, path)) continue;
+        if (transientPaths.test(path) || time.test(String(last)) || comparison.isExcluded(label, path)) continue;
         const values = observed.versions().flatMap((each) =>
           leavesOf(each)
             .filter(([other]) => other === path)
@@ -81,7 +88,9 @@ export class History {
         fields.set(`${label}:${path}`, values[0] === last ? fields.get(`${label}:${path}`) : difference);
       }
     }
-    const subjects = deleted.flatMap((object) => comparison.subjectOf(object, written) ?? []);
+    const subjects = deleted
+      .filter((each) => (!shortLived.has(each) || isTask(each)) && !comparison.isReplaceable(each))
+      .flatMap((object) => comparison.subjectOf(object, written) ?? []);
     const stable = subjects.filter(({ label }) => !label.endsWith('/*'));
     return { changed: fields, deletions: Map.groupBy(stable, ({ label, where }) => label + where) };
   }

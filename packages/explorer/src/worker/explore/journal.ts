@@ -1,7 +1,7 @@
 /** Follows the store during an exploration, and knows the history of each object that differs from the snapshot. */
 import type { Stored } from '@naru/api';
 import { decodeBody, type EmbeddedSnapshot, type StoreWrite } from '@naru/embedded';
-import type { Observed, State } from './comparison.ts';
+import { suffixOf, type Observed, type State } from './comparison.ts';
 
 const INITIALLY = 'before the scenario';
 /** Of an object that changes more often, only the first versions and the latest are kept. */
@@ -14,6 +14,8 @@ interface Life {
   readonly values: readonly Buffer[];
 }
 
+type Contents = Pick<State, 'changed' | 'deleted' | 'shortLived'>;
+
 export class Journal {
   /** When the objects that appear from now on count as created. */
   phase = INITIALLY;
@@ -24,23 +26,31 @@ export class Journal {
   readonly #observed = new WeakMap<Life, Observed | undefined>();
   readonly #endedUids = new Set<string>();
   #deleted: Stored[] = [];
-  #state: Omit<State, 'written'> | undefined;
+  #shortLived = new Set<Stored>();
+  #state: Contents | undefined;
 
   constructor({ entries }: EmbeddedSnapshot) {
     this.#initial = new Map(entries.map(({ key, value }) => [key, { created: INITIALLY, values: [value] }]));
   }
 
   /** The same value until the next write. */
-  get state(): Omit<State, 'written'> {
+  get state(): Contents {
     return (this.#state ??= {
       changed: new Map(Array.from(this.#changed, ([key, life]) => [key, this.#observe(life)])),
       deleted: [...this.#deleted],
+      shortLived: new Set(this.#shortLived),
     });
   }
 
   /** An object of the snapshot. */
   initial(key: string): Observed | undefined {
     return this.#observe(this.#initial.get(key));
+  }
+
+  /** The random parts of the snapshot's names and UIDs. They are the same in all runs, but not in another cluster. */
+  get randomWords(): readonly string[] {
+    const objects = this.#decode([...this.#initial.values()].flatMap(({ values }) => values));
+    return objects.flatMap(({ metadata }) => [metadata.uid, suffixOf(metadata) ?? []].flat());
   }
 
   /** Forgets the history. Call it when the snapshot has been restored. */
@@ -52,6 +62,7 @@ export class Journal {
     }
     this.#endedUids.clear();
     this.#deleted = [];
+    this.#shortLived = new Set();
     this.#state = undefined;
   }
 
@@ -68,7 +79,9 @@ export class Journal {
     const object = this.#observe(life)?.object;
     if (object === undefined) return;
     this.#endedUids.add(object.metadata.uid);
-    if (!this.#followsOwner(object)) this.#deleted.push(object);
+    if (this.#followsOwner(object)) return;
+    this.#deleted.push(object);
+    if (life?.created === this.phase) this.#shortLived.add(object);
   }
 
   /** Whether an object is deleted because an owner is, or an owner's owner. @param seen ends a cycle of owners */

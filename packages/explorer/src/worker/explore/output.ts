@@ -11,7 +11,15 @@ const LINE_CHARACTERS_MAX = 300;
 /** The first line of a crash report of Go, Node, Python, Rust or Java. */
 const crashLine = /^(?:panic: |fatal error: |\w*Error\b|Traceback |thread .* panicked|Exception in thread )/u;
 /** The letter with a date is the header of klog. */
-export const errorLine = /\b(?:error|fatal|panic)\b|^\w*Error\b|^[EF]\d{4} /iu;
+const errorLine = /\b(?:error|fatal|panic)\b|^\w*Error\b|^[EF]\d{4} /iu;
+
+/** The name of a Deployment may come first. */
+export const isErrorLine = (line: string): boolean =>
+  errorLine.test(line.replace(/^\[[a-z\d./-]+\] /u, '')) || errorLine.test(line);
+
+/** Makes the repetitions of a message equal, whatever their times and IDs. */
+export const withoutNumbers = (text: string): string =>
+  text.replaceAll(/\w+/gu, (word) => (/\d/u.test(word) ? '' : word));
 
 export const newOutputFile = (): string => join(tmpdir(), `naru-operator-${randomUUID()}.log`);
 
@@ -25,14 +33,28 @@ export async function* linesOf(file: string, start: number, end = sizeOf(file)):
     if (line !== '') yield line.slice(0, LINE_CHARACTERS_MAX);
 }
 
-/** The lines from the last crash report after an offset, else from the first error after it, else the last ones. */
-export async function excerptOf(file: string, offset: number, hasCrashed: boolean): Promise<string> {
-  let [crash, error, tail]: [string[] | undefined, string[] | undefined, string[]] = [undefined, undefined, []];
-  for await (const line of linesOf(file, offset < sizeOf(file) ? offset : 0)) {
+interface Excerpt {
+  /** The size of the file at the fault. */
+  readonly offset: number;
+  readonly hasCrashed: boolean;
+  /** Selects the lines of one Deployment. */
+  readonly prefix: string;
+}
+
+/** The last crash report, or else the end of the output, preceded by the first error after the fault. */
+export async function excerptOf(file: string, { offset, hasCrashed, prefix }: Excerpt): Promise<string> {
+  async function* ownLines(start: number): AsyncGenerator<string> {
+    for await (const line of linesOf(file, start)) if (line.startsWith(prefix)) yield line.slice(prefix.length);
+  }
+  let crash: string[] | undefined;
+  let tail: string[] = [];
+  for await (const line of ownLines(0)) {
     if (hasCrashed && crashLine.test(line)) crash = [];
-    if (!hasCrashed && errorLine.test(line)) error ??= [];
-    for (const each of [crash, error]) if (each !== undefined && each.length < EXCERPT_LINES) each.push(line);
+    if (crash !== undefined && crash.length < EXCERPT_LINES) crash.push(line);
     tail = [...tail.slice(1 - EXCERPT_LINES), line];
   }
-  return (crash ?? error ?? tail).join('\n');
+  if (crash !== undefined) return crash.join('\n');
+  for await (const line of ownLines(offset))
+    if (errorLine.test(line)) return (tail.includes(line) ? tail : [line, '...', ...tail]).join('\n');
+  return tail.join('\n');
 }

@@ -55,6 +55,17 @@ const isSameObject = (a: Call, b: Call): boolean => a.kind === b.kind && a.name 
 const loopOf = ({ effect, kind, name }: Call): string =>
   [effect, kind, ...name.split('-').filter((part) => Number.isNaN(Number(part)))].join(' ');
 
+/** The events with which the user, and not the operator, has begun a step. There is one for each object that a process sees. */
+function causesOf(calls: readonly Call[]): readonly Call[] {
+  return Array.from(Map.groupBy(calls, ({ step }) => step).values()).flatMap((step) => {
+    const reaction = step.findIndex(({ effect }) => effect !== undefined);
+    const events = step.slice(0, reaction === -1 ? undefined : reaction).filter(isEvent);
+    const byObject = Map.groupBy(events, ({ deployment, kind, name }) => `${deployment} ${kind}/${name}`);
+    return Array.from(byObject.values()).flatMap((each) => each[0] ?? []);
+  });
+}
+
+/** Finds the faults of one of the operator's processes. */
 class Planner {
   readonly #calls: readonly Call[];
   readonly #isStable: PlanOptions['isStable'];
@@ -73,13 +84,15 @@ class Planner {
   readonly #distinctReads = new Map<string, readonly Call[]>();
   readonly #steps: readonly number[];
   readonly #acceptsStale: boolean;
-  /** The events with which the user, and not the operator, has begun a step. There is one for each object. */
   readonly #causes: readonly Call[];
   /** By kind, the steps in which an object is deleted or changes more than once. */
   readonly #hidingSteps = new Map<string, number[]>();
 
-  constructor({ calls, isStable }: PlanOptions) {
-    this.#calls = calls.filter(({ kind }) => !isIncidental(kind));
+  constructor({ calls, isStable }: PlanOptions, deployment: string | undefined) {
+    const all = calls.filter(({ kind }) => !isIncidental(kind));
+    const isOwn = (call: Call): boolean => call.deployment === deployment;
+    this.#calls = all.filter(isOwn);
+    this.#causes = causesOf(all).filter(isOwn);
     this.#isStable = isStable;
     this.#changes = this.#calls.filter(({ effect }) => effect !== undefined);
     this.#changesBySite = Map.groupBy(this.#changes, (each) => this.#siteOf(each));
@@ -93,20 +106,12 @@ class Planner {
     this.#reads = Map.groupBy(reads, (each) => this.#requestOf(each));
     for (const [key, repetitions] of Map.groupBy(reads, (each) => this.#repetitionOf(each)))
       this.#distinctReads.set(key, distinctReads(repetitions));
-    const byStep = Map.groupBy(this.#calls, ({ step }) => step);
-    this.#steps = [...byStep.keys()];
-    this.#acceptsStale = calls.some(({ acceptsStale }) => acceptsStale);
+    this.#steps = [...new Set(this.#calls.map(({ step }) => step))];
+    this.#acceptsStale = calls.some((each) => isOwn(each) && each.acceptsStale);
     const histories = Map.groupBy(this.#calls.filter(isEvent), ({ step, kind, name }) => `${step} ${kind}/${name}`);
     for (const { length, 0: first } of histories.values())
       if (first !== undefined && (length > 1 || first.verb === 'DELETED'))
         this.#hidingSteps.set(first.kind, [...new Set(this.#hidingSteps.get(first.kind)).add(first.step)]);
-    this.#causes = [...byStep.values()].flatMap((step) => {
-      const reaction = step.findIndex(({ effect }) => effect !== undefined);
-      const events = step.slice(0, reaction === -1 ? undefined : reaction).filter(isEvent);
-      return Array.from(Map.groupBy(events, ({ kind, name }) => `${kind}/${name}`).values()).flatMap(
-        (each) => each[0] ?? [],
-      );
-    });
   }
 
   /** Each fault at each call, with its position. */
@@ -124,7 +129,8 @@ class Planner {
       const found = isEvent(call) ? this.#atEvent(call) : isWrite(call) ? this.#atWrite(call) : this.#atRead(call);
       for (const { fault, rank, like } of found) {
         const occurrence = fault.code === 409 || fault.event !== undefined ? special : any;
-        const placed = { ...fault, target: this.#targetOf(call), step: call.step, occurrence };
+        const { deployment, step } = call;
+        const placed = { ...fault, ...(deployment && { deployment }), target: this.#targetOf(call), step, occurrence };
         yield { fault: placed, rank, like, signature: this.#signatureOf(placed, call) };
       }
     }
@@ -138,7 +144,9 @@ class Planner {
     const own = this.#causes.filter(({ step }) => step > 0).map(({ name }) => name);
     const name = own.reduce((text, each) => text.replace(`-${each}-`, '-*-'), `-${target.split('/')[1]}-`).slice(1, -1);
     const steps = causes.map((each) => (call.step === 0 ? 'start' : each && `${each.verb}:${each.kind}`));
-    return [type, code, call.verb, targetOf(call, name), occurrence, ...steps].filter(Boolean).join(' ');
+    return [type, code, call.deployment, call.verb, targetOf(call, name), occurrence, ...steps]
+      .filter(Boolean)
+      .join(' ');
   }
 
   #targetOf(call: Call): string {
@@ -280,18 +288,18 @@ const byRank = (a: Candidate, b: Candidate): number => ranks.indexOf(a.rank) - r
 /** Of equivalent faults, keeps the earliest of the best rank. */
 function merge(candidates: readonly Placed[]): readonly Placed[] {
   const keyOf = (each: Candidate): unknown =>
-    each.like === undefined ? each : `${each.fault.type} ${each.fault.code} ${each.like}`;
+    each.like === undefined ? each : `${each.fault.type} ${each.fault.code} ${each.fault.deployment} ${each.like}`;
   return Array.from(Map.groupBy(candidates.toSorted(byRank), keyOf).values()).flatMap((each) => each[0] ?? []);
 }
 
-/** The types of fault take turns. Within a type and rank, the earliest comes first, or a seed decides. */
+/** The types of fault and the Deployments take turns. Within a type and rank, the earliest comes first, or a seed decides. */
 function ordered(candidates: readonly Placed[], seed: number): readonly Placed[] {
   const shuffled = candidates
     .map((candidate) => ({ candidate, key: seed === 0 ? '' : hashOf([seed, candidate.fault]) }))
     .toSorted((a, b) => byRank(a.candidate, b.candidate) || a.key.localeCompare(b.key))
     .map(({ candidate }) => candidate);
   const placeOf = ({ fault }: Candidate): number => typesInOrder.indexOf(fault.type);
-  return Array.from(Map.groupBy(shuffled, ({ fault }) => `${fault.type} ${fault.code}`).values())
+  return Array.from(Map.groupBy(shuffled, ({ fault }) => `${fault.type} ${fault.code} ${fault.deployment}`).values())
     .flatMap((group) => group.map((candidate, turn) => ({ candidate, turn })))
     .toSorted((a, b) => a.turn - b.turn || placeOf(a.candidate) - placeOf(b.candidate))
     .map(({ candidate }) => candidate);
@@ -312,7 +320,10 @@ function isInShard({ type, code, target, step }: Fault, shard = '1/1'): boolean 
 
 export function planTrials(options: PlanOptions): Plan {
   const { types, targets, shard, seed } = options;
-  const all = [...new Planner(options).candidates()].filter(({ fault }) => types.includes(fault.type));
+  const all = [...new Set(options.calls.map(({ deployment }) => deployment))]
+    .toSorted((a = '', b = '') => a.localeCompare(b))
+    .flatMap((each) => [...new Planner(options, each).candidates()])
+    .filter(({ fault }) => types.includes(fault.type));
   const { wanted = [], other = [] } = Object.groupBy(all, ({ fault }) =>
     isTargeted(fault, targets) ? 'wanted' : 'other',
   );
@@ -342,6 +353,7 @@ export function writeAfter(
   if (trigger === undefined) return undefined;
   const next = calls
     .slice(calls.indexOf(trigger) + 1)
+    .filter(({ deployment }) => deployment === trigger.deployment)
     .find((each) => each.step === trigger.step && isWrite(each) && !isIncidental(each.kind));
   return next === undefined || next.name === '' || isStable(next.name) ? next : { ...next, name: '*' };
 }

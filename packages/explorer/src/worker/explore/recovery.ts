@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '@naru/component/poll';
 import { isEvent, isIncidental, isRead, isWrite, targetOf, type Call } from '../faults/fault.ts';
-import type { ArmedFault } from '../faults/injector.ts';
+import { watchKeyOf, type ArmedFault } from '../faults/injector.ts';
 import type { Operator } from '../faults/operator.ts';
 
 /** How long the operator gets to react to a failed request. It is longer than `Retry-After`. */
@@ -19,7 +19,7 @@ export interface BaselineTiming {
   readonly patienceMs: number;
   /** An operator that has been silent for this long has reacted. */
   readonly silenceMs: number;
-  /** The kinds that it watches after its start. */
+  /** What it watches after its start, as the results of `watchKeyOf`. */
   readonly watched: ReadonlySet<string>;
   readonly calls: readonly Call[];
   /** Whether an object has this name in every run. */
@@ -33,16 +33,17 @@ export const isRequest = (call: Call): boolean => !isEvent(call) && !isIncidenta
 /** An operator that has just opened a watch has no reason to go on. */
 export const WATCH_SIGNATURE = 'watch';
 
-/** The operator's latest request, without the object's name. */
-export function lastRequestSignature({ injector }: Operator): string {
-  const { verb = 'watch', kind, subresource, outcome } = injector.calls.findLast(isRequest) ?? {};
+/** The latest request of one Deployment, or of any, without the object's name. */
+export function lastRequestSignature({ injector }: Operator, deployment: string | undefined): string {
+  const isOwn = (call: Call): boolean => isRequest(call) && (deployment ?? call.deployment) === call.deployment;
+  const { verb = 'watch', kind, subresource, outcome } = injector.calls.findLast(isOwn) ?? {};
   // An operator that is ahead of its cache gets these for any object.
   if (outcome === '404' || outcome === '409') return `${verb === 'get' ? verb : 'write'} ${outcome}`;
   return verb === 'watch' ? WATCH_SIGNATURE : [verb, kind, subresource, outcome].join(' ');
 }
 
 export const watchedBy = ({ injector }: Operator): ReadonlySet<string> =>
-  new Set(Array.from(injector.watches, ({ kind }) => kind));
+  new Set(Array.from(injector.watches, watchKeyOf));
 
 export async function untilWatching(operator: Operator, { watched, patienceMs }: BaselineTiming): Promise<void> {
   const isWatching = (): boolean => watched.isSubsetOf(watchedBy(operator));
@@ -65,7 +66,7 @@ export function lastPassOf(calls: readonly Call[], step: number): ReadonlyMap<st
   const usual = last.filter(({ isConditional, outcome }) => !(isConditional && outcome === '409'));
   return new Map(
     Array.from(
-      Map.groupBy(usual, ({ verb, kind, subresource }) => `${verb} ${kind} ${subresource}`),
+      Map.groupBy(usual, (each) => `${each.verb} ${watchKeyOf(each)} ${each.subresource}`),
       ([key, each]) => [key, new Set(each.map(({ name, scope }) => `${name} ${scope}`)).size],
     ),
   );
@@ -85,18 +86,34 @@ export async function untilLastPass(
   await until(() => !isWanted() || isComplete(), patienceMs);
 }
 
-/** Waits for a request after the first `count` calls, for any kind or the given one. */
-async function untilRequest({ injector }: Operator, count: number, ms: number, kind?: string): Promise<void> {
-  await until(
-    () => injector.calls.slice(count).some((call) => isRequest(call) && (kind ?? call.kind) === call.kind),
-    ms,
-  );
+/** Waits until the process that has had a fault sends a request after the first `count` calls, for any kind or the given one. */
+async function untilRequest(
+  { injector }: Operator,
+  armed: ArmedFault,
+  { count, ms, kind }: { readonly count: number; readonly ms: number; readonly kind?: string | undefined },
+): Promise<void> {
+  const isAwaited = (call: Call): boolean =>
+    isRequest(call) && armed.affects(call) && (kind ?? call.kind) === call.kind;
+  await until(() => injector.calls.slice(count).some(isAwaited), ms);
+}
+
+/** A watch is held back until the changes that come after a pause in the fault-free step have had their time. */
+async function untilSlowChanges(
+  { injector }: Operator,
+  { calls, patienceMs, silenceMs }: BaselineTiming,
+): Promise<void> {
+  const own = calls.filter((each) => each.step === injector.step && isRequest(each));
+  const untilLastChange = own.slice(0, own.findLastIndex(({ effect }) => effect !== undefined) + 1);
+  const pauseMs = untilLastChange.reduce((longest, each) => Math.max(longest, each.pauseMs ?? 0), 0);
+  await until(() => performance.now() >= injector.activeMs + pauseMs + silenceMs, patienceMs);
 }
 
 /** Waits until a watch has missed the deletions of the fault-free step, so that no terminating object is left for the next list. */
-async function untilMissed({ injector }: Operator, { step, kind }: Call, timing: BaselineTiming): Promise<void> {
+async function untilMissed({ injector }: Operator, trigger: Call, timing: BaselineTiming): Promise<void> {
+  const { step, kind } = trigger;
   const countIn = (calls: readonly Call[]): number =>
-    calls.filter((each) => each.verb === 'DELETED' && each.step === step && each.kind === kind).length;
+    calls.filter((each) => each.verb === 'DELETED' && each.step === step && watchKeyOf(each) === watchKeyOf(trigger))
+      .length;
   // A deletion never comes if it follows from the operator's reaction.
   const isOwn = timing.calls.some(
     (each) => each.effect === 'delete' && each.step === step && each.kind === kind && each.verb !== 'delete',
@@ -131,20 +148,22 @@ export async function recover(
   }
   // The objects may match already, and still a retry would add a duplicate.
   if (type === 'lose-response' && trigger?.effect === 'create' && !timing.isStable(trigger.name))
-    await untilRequest(operator, callsAtFault, timing.patienceMs, kind);
+    await untilRequest(operator, armed, { count: callsAtFault, ms: timing.patienceMs, kind });
   else if (
     ['refuse', 'lose-response', 'fail-read'].includes(type) &&
-    !timing.knownIdleAfter.has(lastRequestSignature(operator))
+    !timing.knownIdleAfter.has(lastRequestSignature(operator, armed.deployment))
   )
-    await untilRequest(operator, callsAtFault, RETRY_MS_MAX);
+    await untilRequest(operator, armed, { count: callsAtFault, ms: RETRY_MS_MAX });
   const mayLackWatches = trigger?.isFailedByFault === true && (trigger.verb === 'list' || trigger.step === 0);
   if (mayLackWatches) await untilWatching(operator, timing);
   if (type === 'expire-watch' && trigger !== undefined) await untilMissed(operator, trigger, timing);
   await untilSilent(operator, timing);
   if (!armed.isHolding) return;
+  await untilSlowChanges(operator, timing);
   release(operator, armed);
   // client-go waits for about a second before it lists again.
-  if (type === 'expire-watch') await untilRequest(operator, injector.calls.length, timing.patienceMs, kind);
+  if (type === 'expire-watch')
+    await untilRequest(operator, armed, { count: injector.calls.length, ms: timing.patienceMs, kind });
   await untilWatching(operator, timing);
   await untilSilent(operator, timing);
 }

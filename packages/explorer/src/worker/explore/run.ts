@@ -5,6 +5,7 @@ import type { EmbeddedSnapshot } from '@naru/embedded';
 import { ClusterError } from '@naru/testing-core';
 import type { CallContext, ScenarioHooks } from '@naru/testing-core/worker';
 import { stepName } from '../../names.ts';
+import type { Source } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import { Operator, type OperatorOptions } from '../faults/operator.ts';
 import type { Difference } from './comparison.ts';
@@ -27,7 +28,10 @@ import { StepError, Steps, type Step, type StepOptions, type Trace } from './ste
 /** How often a command is checked for an exit while the scenario has control. */
 const EXIT_POLL_MS = 100;
 
-export interface RunOptions extends StepOptions, Pick<OperatorOptions, 'proxy' | 'standIn' | 'control'> {
+/** What all runs of an exploration share. */
+export type SharedOptions = Omit<RunOptions, 'patienceMs' | 'repairMs'>;
+
+export interface RunOptions extends StepOptions, Pick<OperatorOptions, 'programs' | 'control'> {
   readonly context: CallContext;
   readonly snapshot: EmbeddedSnapshot;
   readonly scenario: () => Promise<void>;
@@ -37,7 +41,8 @@ export interface RunOptions extends StepOptions, Pick<OperatorOptions, 'proxy' |
 }
 
 export interface Run extends Trace {
-  readonly reactionMs: number;
+  /** The longest time without progress that a change has followed. */
+  readonly pauseMs: number;
   /** The waits that have lasted for the whole patience. */
   readonly idleness: readonly Idleness[];
   /** The caller must delete it. */
@@ -48,7 +53,7 @@ export interface Run extends Trace {
   readonly armed: readonly ArmedFault[];
   readonly failure: RunFailure | undefined;
   readonly differences: readonly Difference[];
-  readonly hasCrashed: boolean;
+  readonly crashed: Source | undefined;
   readonly hasShortenedSleep: boolean;
   /** Whether the scenario could not go on without the operator seeing each of its steps. That is no failure. */
   readonly needsEachStep: boolean;
@@ -101,7 +106,7 @@ class Runner {
     const isOver = (): boolean => hasFailed(this.#state) || context.scenario !== hooks;
     const hooks: ScenarioHooks = {
       checkpoint: async (timeoutMs) => await this.#checkpoint(timeoutMs),
-      sleep: async (ms) => await Promise.race([this.#steps.sleep(ms, isOver), failed]),
+      sleep: async (ms) => await Promise.race([this.#steps.sleeps.sleep(ms, isOver), failed]),
       failed,
     };
     context.scenario = hooks;
@@ -123,18 +128,18 @@ class Runner {
     const failure = hasFailed(this.#state) ? this.#state.failure : undefined;
     return {
       states: this.#steps.states,
-      afterSleeps: this.#steps.afterSleeps,
-      hasShortenedSleep: this.#steps.hasShortenedSleep,
+      afterSleeps: this.#steps.sleeps.states,
+      hasShortenedSleep: this.#steps.sleeps.hasShortened,
       watched: this.#steps.watched,
       calls,
-      reactionMs: injector.reactionMs,
+      pauseMs: this.#steps.pauseMs,
       idleness: this.#steps.idleness,
       outputFile: this.#outputFile,
       outputAtFault: this.#outputAtFault,
       armed,
       failure,
       differences: failure?.differences ?? [],
-      hasCrashed: this.#operator.hasCrashed,
+      crashed: this.#operator.crashed,
       needsEachStep: this.#multiStep?.isImpossible === true,
       isAbandoned: this.#state.name === 'abandoned',
     };

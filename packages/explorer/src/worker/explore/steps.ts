@@ -1,12 +1,19 @@
 /** Ends each step of a run: waits for the operator and its recovery, and compares the objects with the fault-free run. */
-import { setTimeout as delay } from 'node:timers/promises';
 import { ClusterError, type Fault } from '@naru/testing-core';
 import { stepName, type Names } from '../../names.ts';
 import { isWrite, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import type { Operator } from '../faults/operator.ts';
 import type { Difference, State } from './comparison.ts';
-import { converge, stateOf, type ConvergenceOptions, type Idleness, type Judge } from './convergence.ts';
+import {
+  converge,
+  stateOf,
+  type Converged,
+  type ConvergenceOptions,
+  type Idleness,
+  type Judge,
+} from './convergence.ts';
+import type { FirstRun } from './first-run.ts';
 import type { History } from './history.ts';
 import {
   isRequest,
@@ -19,10 +26,10 @@ import {
   type BaselineTiming,
 } from './recovery.ts';
 import type { MultiStepFault } from './multi-step-fault.ts';
+import { Sleeps } from './sleeps.ts';
 
 /** An operator that watches, has written nothing and has been silent for this long has finished its start. */
 const START_SILENCE_MS = 500;
-const SLEEP_POLL_MS = 100;
 /** Stands for the start of an operator that finds its objects already there. */
 const RESTART_SIGNATURE = 'restart';
 
@@ -32,12 +39,18 @@ export interface Trace {
   readonly states: readonly State[];
   /** The objects after each of the scenario's sleeps. */
   readonly afterSleeps: readonly State[];
-  /** The kinds that the operator watches after its start. */
+  /** What the operator watches after its start. */
   readonly watched: ReadonlySet<string>;
   readonly calls: readonly Call[];
 }
 
 export interface StepOptions extends ConvergenceOptions {
+  /** How long to wait for progress. */
+  readonly patienceMs: number;
+  /** The same, while the objects differ from the reference. */
+  readonly repairMs: number;
+  /** In the first run, it decides both. */
+  readonly firstRun?: FirstRun | undefined;
   /** The values of `lastRequestSignature` after which the operator has been seen to stay idle. A run adds those that it has waited for. */
   readonly knownIdleAfter: Set<string>;
   /** Whether a step with a fault waits for late damage even after a request in `knownIdleAfter`. */
@@ -64,7 +77,7 @@ type Recovery =
   /** The objects have not matched since the fault. */
   | {
       readonly name: 'recovering';
-      readonly fault: Fault;
+      readonly armed: ArmedFault;
       readonly recover: () => Promise<void>;
       /** Ends the settling that the fault has begun. The step's own would be queued behind it. */
       readonly background: AbortController;
@@ -83,9 +96,10 @@ export class StepError extends ClusterError {
 
 export class Steps {
   readonly states: State[] = [];
-  readonly afterSleeps: State[] = [];
+  readonly sleeps: Sleeps;
   readonly idleness: Idleness[] = [];
-  hasShortenedSleep = false;
+  /** The longest time without progress that a change has followed. */
+  pauseMs = 0;
   watched: Trace['watched'] = new Set();
   readonly #options: StepOptions;
   readonly #operator: Operator;
@@ -99,9 +113,16 @@ export class Steps {
     this.#options = options;
     this.#operator = operator;
     this.#multiStep = multiStep;
-    const { patienceMs, silenceMs = 0, reference, knownIdleAfter } = options;
+    const { patienceMs, silenceMs = 0, reference, knownIdleAfter, faults = [], isPatient, sleeps } = options;
     const { watched = new Set<string>(), calls = [], isStable = () => true } = reference ?? {};
     this.#timing = { patienceMs, silenceMs, watched, calls, isStable, knownIdleAfter };
+    const mayEndEarly = faults.length > 0 && !isPatient && sleeps.mayEndEarly;
+    this.sleeps = new Sleeps(operator, {
+      ...options,
+      silenceMs,
+      targets: mayEndEarly ? (reference?.afterSleeps ?? []) : [],
+      isEqual: (expected, state) => this.#differences(expected, state).length === 0,
+    });
   }
 
   beginRecovery(armed: ArmedFault): void {
@@ -111,7 +132,7 @@ export class Steps {
     let recovered: Promise<void> | undefined;
     this.#recovery = {
       name: 'recovering',
-      fault: armed.fault,
+      armed,
       recover: async () => await (recovered ??= recover(this.#operator, armed, this.#timing, length)),
       background,
     };
@@ -125,25 +146,6 @@ export class Steps {
     if (this.#recovery.name !== 'no fault') await this.#recovery.recover().catch(() => undefined);
   }
 
-  async sleep(ms: number, isOver: () => boolean): Promise<void> {
-    const { cluster, journal, reference, faults = [], isPatient, sleeps, timeoutMs } = this.#options;
-    const mayEndEarly = faults.length > 0 && !isPatient && sleeps.mayEndEarly;
-    const expected = mayEndEarly ? reference?.afterSleeps[this.afterSleeps.length] : undefined;
-    const matches = (): boolean =>
-      expected !== undefined && this.#differences(expected, stateOf(this.#operator, journal)).length === 0;
-    const endMs = performance.now() + ms;
-    for (let leftMs = ms; leftMs > 0 && !isOver(); leftMs = endMs - performance.now()) {
-      await delay(Math.min(leftMs, SLEEP_POLL_MS));
-      if (!matches()) continue;
-      await cluster.settle({ timeout: timeoutMs });
-      await untilSilent(this.#operator, this.#timing);
-      if (!matches()) continue;
-      this.hasShortenedSleep ||= performance.now() < endMs;
-      break;
-    }
-    this.afterSleeps.push(stateOf(this.#operator, journal));
-  }
-
   /** @throws StepError if the objects differ or keep changing, and ClusterError if the operator has failed */
   async end(step: Step = {}): Promise<void> {
     const { journal } = this.#options;
@@ -154,13 +156,8 @@ export class Steps {
     const state = (await this.#skipStep(step)) ?? (await this.#finishStep(step));
     if (index === 0) this.watched = watchedBy(this.#operator);
     this.states.push(state);
-    if (injector.faults.some(({ fault, stale }) => fault.restartStep === index && stale !== undefined)) {
-      journal.phase = 'after the restart';
-      this.#operator.restart();
-      await this.#operator.ready();
-      await untilWatching(this.#operator, this.#timing);
-      await this.#finishStep(step);
-    }
+    const stale = injector.faults.find((each) => each.fault.restartStep === index && each.stale !== undefined);
+    if (stale !== undefined) await this.#restartWith(stale, step);
     // A later restart must not get a stale list.
     for (const each of injector.faults) if (each.fault.restartStep === index) each.release();
     journal.phase = `in ${stepName(++injector.step, this.#options.names)}`;
@@ -183,53 +180,84 @@ export class Steps {
       : undefined;
   }
 
+  /** Restarts the process whose first lists are to be stale. The objects must then match this step again. */
+  async #restartWith(stale: ArmedFault, step: Step): Promise<void> {
+    this.#options.journal.phase = 'after the restart';
+    this.#operator.restart(stale);
+    await this.#operator.ready();
+    await untilWatching(this.#operator, this.#timing);
+    await this.#finishStep(step);
+  }
+
+  /** The objects match before the operator has sent its last requests. If it sends more, they must match again. */
   async #finishStep(step: Step): Promise<State> {
+    const { calls } = this.#operator.injector;
+    const state = await this.#converge(step);
+    if (!this.#needsLastRequests()) return state;
+    const { length } = calls;
+    await this.#untilLastRequests();
+    return calls.length > length || this.#isRecovering ? await this.#converge(step) : state;
+  }
+
+  /**
+   * A fault finds its request by counting within a step. So the requests must be in their own step if trials are planned from this
+   * run, or a fault is still to come in this step or the next. The first run has waited for them already.
+   */
+  #needsLastRequests(): boolean {
     const { faults = [], reference } = this.#options;
-    const { injector } = this.#operator;
-    const index = injector.step;
-    let state = await this.#converge(step);
-    // The operator may still be repeating writes. If those counted toward the next step, a fault would hit another request.
-    const isNear = ({ fault, trigger }: ArmedFault): boolean =>
-      trigger === undefined && [index, index + 1].includes(fault.step ?? index);
-    const needsSilence = faults.length === 0 || injector.faults.some(isNear) || this.#multiStep?.skipped !== undefined;
-    if (reference !== undefined && needsSilence) {
-      const { length } = injector.calls;
-      // The next pass of an operator that polls or requeues belongs to this step.
-      const isDue = ({ fault, trigger }: ArmedFault): boolean =>
-        trigger === undefined && (fault.step ?? index) === index;
-      await untilLastPass(this.#operator, this.#timing, () => faults.length === 0 || injector.faults.some(isDue));
-      // An operator that had nothing to do in this step of the baseline has nothing to repeat.
-      if (
-        this.#isRecovering ||
-        [...injector.calls, ...reference.calls].some((each) => each.step === index && isRequest(each))
-      )
-        await untilSilent(this.#operator, this.#timing);
-      if (injector.calls.length > length || this.#isRecovering) state = await this.#converge(step);
-    }
-    return state;
+    const { step } = this.#operator.injector;
+    if (reference === undefined) return false;
+    if (faults.length === 0 || this.#multiStep?.skipped !== undefined) return true;
+    return this.#hasPendingFault(step) || this.#hasPendingFault(step + 1);
+  }
+
+  async #untilLastRequests(): Promise<void> {
+    const { faults = [] } = this.#options;
+    const { step, calls } = this.#operator.injector;
+    // The next pass of an operator that polls or requeues belongs to this step.
+    await untilLastPass(this.#operator, this.#timing, () => faults.length === 0 || this.#hasPendingFault(step));
+    const hasRequests = [...calls, ...this.#timing.calls].some((each) => each.step === step && isRequest(each));
+    if (hasRequests || this.#isRecovering) await untilSilent(this.#operator, this.#timing);
+  }
+
+  /** Whether a fault still waits for its trigger in a step. */
+  #hasPendingFault(step: number): boolean {
+    const { faults } = this.#operator.injector;
+    return faults.some(({ fault, trigger }) => trigger === undefined && (fault.step ?? step) === step);
   }
 
   async #converge(step: Step): Promise<State> {
-    const { knownIdleAfter, timeoutMs, names } = this.#options;
+    const { timeoutMs, names } = this.#options;
     if (this.#recovery.name === 'recovering') this.#recovery.background.abort();
     const options = { ...this.#options, timeoutMs: step.timeoutMs ?? timeoutMs };
-    const { state, differences, idleness, failure } = await converge(this.#operator, options, this.#judgeOf(step));
-    if (failure !== undefined) {
+    const converged = await converge(this.#operator, options, this.#judgeOf(step));
+    if (converged.failure !== undefined) {
       const when = step.isLast ? 'at the end' : `after ${stepName(this.#operator.injector.step, names)}`;
-      const { message = `the objects differ from the run without faults ${when}` } = failure;
-      throw new StepError(message, failure.differences);
+      const { message = `the objects differ from the run without faults ${when}`, differences } = converged.failure;
+      throw new StepError(message, differences);
     }
-    for (const { label, path } of differences) this.#varying.add(`${label}:${path}`);
-    if (idleness !== undefined) this.idleness.push(idleness);
-    if (idleness !== undefined && differences.length === 0)
-      for (const each of this.#signatures()) knownIdleAfter.add(each);
+    this.#learnFrom(converged);
     if (this.#recovery.name === 'recovering') this.#recovery = { name: 'matched', recover: this.#recovery.recover };
-    return state;
+    return converged.state;
+  }
+
+  #learnFrom(converged: Converged): void {
+    const { knownIdleAfter, firstRun } = this.#options;
+    const { differences, idleness, pauseMs } = converged;
+    const { injector, options } = this.#operator;
+    firstRun?.endStep(injector.step, converged, injector.calls);
+    this.pauseMs = Math.max(this.pauseMs, pauseMs);
+    for (const { label, path } of differences) this.#varying.add(`${label}:${path}`);
+    if (idleness === undefined) return;
+    this.idleness.push(idleness);
+    if (differences.length > 0) return;
+    for (const { deployment } of options.programs)
+      for (const each of this.#signatures(deployment)) knownIdleAfter.add(each);
   }
 
   #judgeOf({ isLast }: Step): Judge {
-    const { reference, faults = [] } = this.#options;
-    const { step } = this.#operator.injector;
+    const { reference, faults = [], firstRun, patienceMs, repairMs } = this.#options;
+    const { step, calls } = this.#operator.injector;
     const expected = isLast ? reference?.states.at(-1) : reference?.states[step];
     // The first run has waited for the end of the start only if the operator wrote early in it.
     const isComplete = step > 0 || this.#timing.calls.some((each) => each.step === 0 && isWrite(each));
@@ -240,6 +268,7 @@ export class Steps {
         isStrict: faults.length > 0 && isComplete,
         mayAct: expected === undefined ? !this.#hasStarted() : this.#mayReactToFault(),
       }),
+      waitMs: (state, { length }) => firstRun?.waitMs(step, state, calls) ?? (length > 0 ? repairMs : patienceMs),
     };
   }
 
@@ -262,12 +291,16 @@ export class Steps {
 
   #mayReactToFault(): boolean {
     const { isPatient, knownIdleAfter } = this.#options;
-    return this.#isRecovering && (isPatient || this.#signatures().some((each) => !knownIdleAfter.has(each)));
+    if (this.#recovery.name !== 'recovering') return false;
+    return isPatient || this.#signatures(this.#recovery.armed.deployment).some((each) => !knownIdleAfter.has(each));
   }
 
-  #signatures(): readonly string[] {
+  /** What a process has done last, as the entries of `knownIdleAfter`. */
+  #signatures(deployment: string | undefined): readonly string[] {
+    const armed = this.#recovery.name === 'recovering' ? this.#recovery.armed : undefined;
     const hasRestarted =
-      this.#recovery.name === 'recovering' && ['restart', 'stale-list'].includes(this.#recovery.fault.type);
-    return [lastRequestSignature(this.#operator), ...(hasRestarted ? [RESTART_SIGNATURE] : [])];
+      armed?.affects({ deployment }) === true && ['restart', 'stale-list'].includes(armed.fault.type);
+    const last = lastRequestSignature(this.#operator, deployment);
+    return hasRestarted ? [last, `${RESTART_SIGNATURE} ${deployment}`] : [last];
   }
 }

@@ -1,6 +1,6 @@
 /** The triggers and descriptions of faults. */
 import { ClusterError, type Fault, type FaultType } from '@naru/testing-core';
-import { checkOptions, checkValue, integer, oneOf, type Rule } from '@naru/testing-core/calls';
+import { checkOptions, checkValue, integer, oneOf, text, type Rule } from '@naru/testing-core/calls';
 import { stepName, type Names } from '../../names.ts';
 
 /** What a get or list has returned. */
@@ -11,8 +11,16 @@ export interface Answer {
   readonly revision: number;
 }
 
+/** One start of one of the operator's processes. */
+export interface Source {
+  /** Undefined unless the operator has several Deployments. */
+  readonly deployment?: string | undefined;
+  /** How often that process has been started before in this run. */
+  readonly restarts?: number | undefined;
+}
+
 /** A request of the operator, or an event on one of its watches. */
-export interface Call {
+export interface Call extends Source {
   readonly step: number;
   /** An API verb, or an event's type. */
   readonly verb: string;
@@ -28,6 +36,8 @@ export interface Call {
   readonly acceptsStale: boolean;
   /** A request's namespace and selectors. */
   readonly scope?: string;
+  /** For a request, how long the operator had been silent in this step. */
+  readonly pauseMs?: number;
   answer?: Answer;
   /** The status code, or the effect of a fault. */
   outcome?: string;
@@ -67,13 +77,21 @@ const gerunds: Readonly<Record<string, string>> = {
 };
 
 export const isWrite = ({ verb }: Call): boolean => Object.hasOwn(gerunds, verb);
-/** Discovery documents and other paths without a resource do not count. */
-export const isRead = ({ verb, kind }: Call): boolean => readVerbs.includes(verb) && !kind.startsWith('/');
+/** Whether it asks for a discovery document, or another path without a resource. */
+export const isDiscovery = ({ kind }: Call): boolean => kind.startsWith('/');
+export const isRead = (call: Call): boolean => readVerbs.includes(call.verb) && !isDiscovery(call);
 export const isEvent = ({ verb }: Call): boolean => eventTypes.includes(verb);
 export const isWatchFault = ({ type }: Fault): boolean => type === 'lag-watch' || type === 'expire-watch';
 
 /** These come and go at their own pace, so they are neither progress nor part of the result. */
 export const isIncidental = (kind: string): boolean => kind === 'Event' || kind === 'Lease';
+
+/** Whether a request has failed. An absent object and one that exists already are how operators ask. */
+export function isError(call: Call): boolean {
+  const code = Number(call.outcome);
+  const isAnswer = code === 404 ? ['get', 'delete'].includes(call.verb) : code === 409 && call.verb === 'create';
+  return !isEvent(call) && !isIncidental(call.kind) && code >= 400 && !isAnswer;
+}
 
 /** The only namespaces that these calls watch. Undefined if they watch all, or none. */
 export function watchedNamespaces(calls: readonly Call[]): string[] | undefined {
@@ -102,6 +120,7 @@ export function checkFault(fault: Fault, method: 'inject' | 'explore'): void {
   const count = integer(0, Number.MAX_SAFE_INTEGER);
   checkOptions(fault, {
     type: oneOf(faultTypes),
+    deployment: text,
     code: oneOf(refusalCodes),
     target: targetRule,
     verb: oneOf(fault?.type === 'fail-read' ? readVerbs : Object.keys(gerunds)),
@@ -136,7 +155,7 @@ export function checkFault(fault: Fault, method: 'inject' | 'explore'): void {
 /** Whether a call counts toward the fault's `occurrence`. */
 export function matches(fault: Fault, call: Call): boolean {
   const isTrigger = isWatchFault(fault) ? isEvent : fault.type === 'fail-read' ? isRead : isWrite;
-  if (!isTrigger(call)) return false;
+  if (!isTrigger(call) || (fault.deployment ?? call.deployment) !== call.deployment) return false;
   if ((fault.step ?? call.step) !== call.step || (fault.verb ?? fault.event ?? call.verb) !== call.verb) return false;
   if (fault.code === 409 && !call.isConditional) return false;
   if (fault.target === undefined) return !isIncidental(call.kind);
@@ -150,15 +169,23 @@ export const targetOf = ({ kind, name, subresource }: Call): string =>
 const describeWrite = (call: Call): string =>
   `${gerunds[call.verb]} ${call.name === '' && call.verb === 'create' ? 'a ' : ''}${targetOf(call)}`;
 
+/** Begins each line about one of several Deployments. */
+export const prefixOf = (deployment: string | undefined): string =>
+  deployment === undefined ? '' : `[${deployment}] `;
+
 export const describeCall = (call: Call): string =>
-  `${isEvent(call) ? 'event ' : ''}${call.verb} ${targetOf(call)}${call.outcome === undefined ? '' : `: ${call.outcome}`}`;
+  `${prefixOf(call.deployment)}${isEvent(call) ? 'event ' : ''}${call.verb} ${targetOf(call)}${call.outcome === undefined ? '' : `: ${call.outcome}`}`;
 
 /**
  * @param trigger undefined for a `stale-list` without a target
  * @param next the write that follows the trigger when there is no fault
  */
 export function describeFault(fault: Fault, trigger: Call | undefined, next?: Call, names?: Names): string {
-  if (trigger === undefined) return 'restarted, and first listed an older state';
+  if (trigger === undefined) return `${prefixOf(fault.deployment)}restarted, and first listed an older state`;
+  return prefixOf(trigger.deployment) + describeEffect(fault, trigger, next, names);
+}
+
+function describeEffect(fault: Fault, trigger: Call, next: Call | undefined, names: Names): string {
   const event = `${trigger.verb} ${targetOf(trigger)}`;
   const span =
     fault.releaseStep === undefined

@@ -8,7 +8,7 @@ import { decodeBody, watchFormatOf, type RequestTarget, type WatchFormat } from 
 import type { Fault } from '@naru/testing-core';
 import type { Discovery } from '@naru/testing-core/worker';
 import { answerOf, effectOf, isConditional, nameOf, revisionOf } from './bodies.ts';
-import { isIncidental, isRead, isWrite, matches, TOUCH_LABEL, type Call } from './fault.ts';
+import { isIncidental, isRead, isWrite, matches, TOUCH_LABEL, type Call, type Source } from './fault.ts';
 import type { Exchange, Proxy } from './proxy.ts';
 
 /** The number of calls that are kept. An operator that loops would otherwise fill the memory. */
@@ -30,6 +30,9 @@ function acceptsStale({ verb, query }: RequestTarget): boolean {
   if (verb === 'watch') return query.get('sendInitialEvents') === 'true' && version === '';
   return verb === 'list' && version === '0';
 }
+
+/** The same for all watches of one process on one kind. */
+export const watchKeyOf = ({ deployment = '', kind }: Call): string => `${deployment} ${kind}`;
 
 const expiry = (format: WatchFormat): Buffer =>
   format.write('ERROR', { ...newExpired('too old resource version').status });
@@ -73,6 +76,15 @@ export class ArmedFault {
     return this.fault.type === 'pause' && this.trigger !== undefined && !this.isReleased;
   }
 
+  /** The Deployment that suffers it. Undefined if the operator has only one, or if a `stale-list` is for all. */
+  get deployment(): string | undefined {
+    return this.fault.deployment ?? this.trigger?.deployment;
+  }
+
+  affects({ deployment }: Source): boolean {
+    return (this.deployment ?? deployment) === deployment;
+  }
+
   /** Counts the call. @returns whether it triggers the fault */
   count(call: Call): boolean {
     if (this.isReleased || this.stale !== undefined || !matches(this.fault, call)) return false;
@@ -99,9 +111,7 @@ export class Injector {
   inFlight = 0;
   /** When a request last began or ended or an event arrived, by `performance.now()`. */
   activeMs = 0;
-  /** The longest time that the operator took from an event or a response to its next request in the same step. */
-  reactionMs = 0;
-  /** By kind, the revision before which watches get 410, as after a compaction. */
+  /** By Deployment and kind, the revision before which watches get 410, as after a compaction. */
   readonly #compacted = new Map<string, number>();
   /** By step and path, the body of the last successful write. */
   readonly #lastBodies = new BoundedMap<string, Buffer>(BODIES_MAX);
@@ -124,12 +134,14 @@ export class Injector {
     return armed;
   }
 
-  async handle(exchange: Exchange): Promise<void> {
+  async handle(exchange: Exchange, source: Source): Promise<void> {
     const { target } = exchange;
     const resource = target.isResourceRequest ? await this.#admin.discovery.byRequest(target) : undefined;
-    await this.#whilePaused(exchange.signal);
+    await this.#whilePaused(source, exchange.signal);
     const body = decodeBody(exchange.body);
+    const wasSilent = this.calls.at(-1)?.step === this.step && this.inFlight === 0;
     const call: Call = {
+      ...source,
       step: this.step,
       verb: target.verb,
       kind: resource?.kind ?? target.path,
@@ -139,10 +151,8 @@ export class Injector {
       scope: scopeOf(target),
       isConditional: target.verb !== 'create' && isConditional(body),
       acceptsStale: acceptsStale(target),
+      pauseMs: wasSilent ? performance.now() - this.activeMs : 0,
     };
-    const previous = this.calls.at(-1);
-    if (previous?.step === call.step && this.inFlight === 0 && !isIncidental(call.kind))
-      this.reactionMs = Math.max(this.reactionMs, performance.now() - this.activeMs);
     const armed = this.#record(call);
     if (call.verb === 'watch') return await this.#watch(exchange, call);
     this.inFlight++;
@@ -165,6 +175,10 @@ export class Injector {
     return this.faults.find((each) => each.count(call));
   }
 
+  #faultsOf(source: Source): readonly ArmedFault[] {
+    return this.faults.filter((each) => each.affects(source));
+  }
+
   #touch({ kind }: Call): void {
     if (!isIncidental(kind)) this.activeMs = performance.now();
   }
@@ -179,8 +193,8 @@ export class Injector {
     await exchange.respond(response.statusCode ?? 502, response.headers, response);
   }
 
-  async #whilePaused(signal: AbortSignal): Promise<void> {
-    const armed = this.faults.find(({ isPausing }) => isPausing);
+  async #whilePaused(source: Source, signal: AbortSignal): Promise<void> {
+    const armed = this.#faultsOf(source).find(({ isPausing }) => isPausing);
     if (armed === undefined) return;
     if (!signal.aborted) await Promise.race([armed.released, once(signal, 'abort')]);
     signal.throwIfAborted();
@@ -226,7 +240,7 @@ export class Injector {
       this.#happen(armed);
       if (type !== 'pause') return exchange.drop();
     }
-    await this.#whilePaused(exchange.signal);
+    await this.#whilePaused(call, exchange.signal);
     return await exchange.respond(code, headers, [body]);
   }
 
@@ -270,7 +284,7 @@ export class Injector {
 
   /** Forwards a request. A list that accepts any state gets an old one, as from an API server whose cache lags. */
   async #forward(exchange: Exchange, call: Call): Promise<IncomingMessage> {
-    const armed = this.faults.find(({ isServingStale }) => isServingStale);
+    const armed = this.#faultsOf(call).find(({ isServingStale }) => isServingStale);
     if (armed?.stale === undefined || !call.acceptsStale) return await exchange.forward();
     const query = new URLSearchParams(exchange.target.query);
     query.set('resourceVersion', String(armed.stale.revision));
@@ -293,7 +307,7 @@ export class Injector {
    * client-go then lists that server's cache. A client that has no such fallback succeeds at its second attempt.
    */
   #failsStream(call: Call): boolean {
-    const armed = this.faults.find(({ isServingStale }) => isServingStale);
+    const armed = this.#faultsOf(call).find(({ isServingStale }) => isServingStale);
     const key = `${call.kind} ${call.scope}`;
     if (armed === undefined || !call.acceptsStale || armed.failedStreams.has(key)) return false;
     armed.failedStreams.add(key);
@@ -305,26 +319,26 @@ export class Injector {
     const response = await exchange.forward();
     if (response.statusCode !== 200) return await this.#relay(exchange, call, response);
     const from = Number(exchange.target.query.get('resourceVersion'));
-    if (from > 0 && from < (this.#compacted.get(call.kind) ?? 0)) {
+    if (from > 0 && from < (this.#compacted.get(watchKeyOf(call)) ?? 0)) {
       call.outcome = '410';
       return await exchange.respond(200, response.headers, [expiry(watchFormatOf(response.headers['content-type']))]);
     }
     this.watches.add(call);
     try {
-      await exchange.respond(200, response.headers, this.#events(response, call.kind, exchange.signal));
+      await exchange.respond(200, response.headers, this.#events(response, call, exchange.signal));
     } finally {
       this.watches.delete(call);
     }
   }
 
   /** The watch events that the operator receives. */
-  async *#events(response: IncomingMessage, kind: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+  async *#events(response: IncomingMessage, watch: Call, signal: AbortSignal): AsyncGenerator<Buffer> {
     const format = watchFormatOf(response.headers['content-type']);
     const closed = new Promise((resolve) => signal.addEventListener('abort', resolve));
-    const events = this.#readEvents(response, format, kind);
+    const events = this.#readEvents(response, format, watch);
     for await (const { call, frame } of events) {
-      await this.#whilePaused(signal);
-      const holder = this.faults.find(({ heldKinds }) => heldKinds.has(kind));
+      await this.#whilePaused(watch, signal);
+      const holder = this.#faultsOf(watch).find(({ heldKinds }) => heldKinds.has(watch.kind));
       const isMissed = holder?.fault.type === 'expire-watch';
       if (holder !== undefined) {
         call.outcome = isMissed ? 'missed' : 'delayed, with those after it';
@@ -335,7 +349,7 @@ export class Injector {
       }
       if (isMissed) {
         response.destroy();
-        this.#compacted.set(kind, call.revision ?? 0);
+        this.#compacted.set(watchKeyOf(watch), call.revision ?? 0);
         yield expiry(format);
         return;
       }
@@ -347,7 +361,7 @@ export class Injector {
   async *#readEvents(
     response: IncomingMessage,
     format: WatchFormat,
-    kind: string,
+    { kind, deployment, restarts }: Call,
   ): AsyncGenerator<{ readonly call: Call; readonly frame: Buffer }> {
     let bytes = Buffer.alloc(0);
     for await (const chunk of response) {
@@ -356,6 +370,8 @@ export class Injector {
         const { type: verb, object, length } = event;
         const name = nameOf(object);
         const call: Call = {
+          deployment,
+          restarts,
           step: this.step,
           verb,
           kind,

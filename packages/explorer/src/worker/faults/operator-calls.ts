@@ -1,17 +1,15 @@
 /** The calls behind `runOperator()`. An operator is known by the ID of its callback, and a fault by its index. */
 import assert from 'node:assert/strict';
 import { until } from '@naru/component/poll';
-import { admin } from '@naru/embedded';
 import { ClusterError, type Fault, type RunOperatorOptions } from '@naru/testing-core';
 import { checkOptions, record, type Callback } from '@naru/testing-core/calls';
-import { embeddedOf, timeoutMsOf, timeoutRule, userOf } from '@naru/testing-core/worker';
+import { timeoutMsOf, timeoutRule } from '@naru/testing-core/worker';
 import type { OperatorControl, StandInSpec } from '../../launcher.ts';
 import type { ExplorerContext } from '../context.ts';
-import { StandIn } from '../stand-in/stand-in.ts';
-import { checkFault, describeCall, describeFault, watchedNamespaces } from './fault.ts';
+import { checkFault, describeCall, describeFault, isError, watchedNamespaces } from './fault.ts';
 import type { ArmedFault } from './injector.ts';
 import { Operator } from './operator.ts';
-import { Proxy } from './proxy.ts';
+import { checkDeployment, openPrograms } from './programs.ts';
 
 const CALLS_SHOWN = 10;
 
@@ -19,32 +17,8 @@ type Options = Omit<RunOperatorOptions, 'operator'>;
 
 export const operatorRules = { identity: record, timeout: timeoutRule };
 
-/** What all starts of an operator share. */
-interface Connection extends AsyncDisposable {
-  readonly proxy: Proxy;
-  readonly standIn: StandIn | undefined;
-}
-
-/** @throws ClusterError */
-export async function connectOperator(
-  context: ExplorerContext,
-  options: Options & { readonly standIn: StandInSpec | undefined },
-  method: string,
-): Promise<Connection> {
-  const cluster = embeddedOf(context.backend, method);
-  await using stack = new AsyncDisposableStack();
-  const standIn = stack.use(
-    options.standIn &&
-      (await StandIn.open({ context, cluster, spec: options.standIn, timeoutMs: timeoutMsOf(options.timeout) })),
-  );
-  const identity = options.identity ?? standIn?.identity;
-  const proxy = stack.use(await Proxy.create(cluster, identity === undefined ? admin : userOf(identity)));
-  const open = stack.move();
-  return { proxy, standIn, [Symbol.asyncDispose]: async () => await open.disposeAsync() };
-}
-
 function operatorOf({ operators }: ExplorerContext, id: number): Operator {
-  const operator = operators.get(id);
+  const operator = operators.get(id)?.operator;
   if (operator === undefined) throw new ClusterError('the operator has been stopped');
   return operator;
 }
@@ -58,15 +32,16 @@ export const operatorCalls = {
     context: ExplorerContext,
     control: Callback<OperatorControl>,
     options: Options,
-    spec: StandInSpec | undefined,
+    specs: readonly StandInSpec[],
   ): Promise<string[]> {
     checkOptions(options, operatorRules);
-    const { proxy, standIn } = await connectOperator(context, { ...options, standIn: spec }, 'runOperator');
-    const operator = new Operator({ context, proxy, standIn, control, timeoutMs: timeoutMsOf(options.timeout) });
-    context.operators.set(control.callbackId, operator);
+    const opened = await openPrograms(context, options, specs, 'runOperator');
+    const { programs } = opened;
+    const operator = new Operator({ context, programs, control, timeoutMs: timeoutMsOf(options.timeout) });
+    context.operators.set(control.callbackId, { operator, opened });
     operator.restart();
     await operator.ready();
-    return [...(standIn?.warnings ?? [])];
+    return opened.warnings();
   },
 
   async restartOperator(context: ExplorerContext, id: number): Promise<void> {
@@ -76,16 +51,16 @@ export const operatorCalls = {
   },
 
   async stopOperator({ operators }: ExplorerContext, id: number): Promise<void> {
-    const operator = operators.get(id);
+    const { operator, opened } = operators.get(id) ?? {};
     operators.delete(id);
-    using _ = operator?.options.proxy;
-    await using _standIn = operator?.options.standIn;
+    await using _ = opened;
     await operator?.[Symbol.asyncDispose]();
   },
 
   async injectFault(context: ExplorerContext, id: number, fault: Fault): Promise<number> {
     checkFault(fault, 'inject');
-    const { injector } = operatorOf(context, id);
+    const { injector, options } = operatorOf(context, id);
+    checkDeployment(fault, options.programs);
     const [name, ...rest] = fault.target?.split('/') ?? [];
     const target = name === undefined ? undefined : [(await context.discovery.byName(name)).kind, ...rest].join('/');
     const armed = injector.arm({ ...fault, target });
@@ -108,6 +83,12 @@ export const operatorCalls = {
 
   watchedNamespaces: (context: ExplorerContext, id: number): string[] | undefined =>
     watchedNamespaces(operatorOf(context, id).injector.calls),
+
+  /** @returns those after the first `count` calls, and the number of all calls */
+  failedRequests(context: ExplorerContext, id: number, count: number): { requests: string[]; count: number } {
+    const { calls } = operatorOf(context, id).injector;
+    return { requests: calls.slice(count).filter(isError).map(describeCall), count: calls.length };
+  },
 
   releaseFault: (context: ExplorerContext, id: number, index: number): void =>
     faultOf(operatorOf(context, id), index).release(),

@@ -26,7 +26,7 @@ import { hollowAnnotations } from '@naru/kubelet';
 import { ClusterError } from '@naru/testing-core';
 import { OptionError } from '@naru/testing-core/calls';
 import { describeEvents } from '@naru/testing-core/worker';
-import { callingResources, clientConfigsOf } from '../client-configs.ts';
+import { calledServices } from '../client-configs.ts';
 
 const HTTPS_PORT = 443;
 const VALID_IMAGE = 'naru.dev/stand-in';
@@ -116,15 +116,10 @@ export class DeploymentPods {
 
   /** The container's ports that the API server calls, for webhooks and APIServices. */
   async calledPorts(pod: Stored<Pod>, container: Container): Promise<ReadonlySet<number>> {
-    const configs = await Promise.all(
-      callingResources.map(async (resource) =>
-        (await this.#client.list(resource)).items.flatMap((each) => clientConfigsOf(resource, each)),
-      ),
-    );
     const called = new Set(
-      configs
-        .flat()
-        .map(({ service }) => service && `${service.namespace}/${service.name}:${service.port ?? HTTPS_PORT}`),
+      (await calledServices(this.#client)).map(
+        ({ namespace, name, port = HTTPS_PORT }) => `${namespace}/${name}:${port}`,
+      ),
     );
     const targets = (await this.servicesOf(pod)).flatMap((service) =>
       (service.spec?.ports ?? [])

@@ -14,8 +14,9 @@ export function retrying<Args extends unknown[], Result>(
       try {
         return await call(context, ...args);
       } catch (error) {
+        // In a scenario, giving up early would fail the trial.
         const mayRecover = [...standIns].some(
-          (each) => each.isStarting && performance.now() < startMs + each.timeoutMs,
+          (each) => (each.isStarting || scenario !== undefined) && performance.now() < startMs + each.timeoutMs,
         );
         if (!mayRecover || !isUnreachable(error)) throw error;
       }

@@ -73,7 +73,8 @@ export class StandIn implements AsyncDisposable {
   #isReady = false;
   /** When the current start ended. */
   #startedMs = Infinity;
-  #slowestStartMs = 0;
+  /** Not the slowest, since a fault may have delayed that one. */
+  #fastestStartMs = Infinity;
 
   private constructor(options: StandInOptions, { pods, pod, container, sandbox, calledPorts }: Parts) {
     const { context, cluster } = options;
@@ -108,8 +109,8 @@ export class StandIn implements AsyncDisposable {
     const [pod] = await pods.running();
     if (pod === undefined) throw await pods.notRunning();
     const container = containerOf(pod, spec.container);
-    if ([...context.standIns].some((each) => each.#pods.name === pods.name && each.namespace === pods.namespace))
-      throw new ClusterError(`another operator already stands in for the Deployment ${spec.deployment}`);
+    if ([...context.standIns].some((each) => each.key === `${pods.namespace}/${pods.name}`))
+      throw new ClusterError(`another command already stands in for the Deployment ${spec.deployment}`);
     const calledPorts = await pods.calledPorts(pod, container);
     const sandbox = await Sandbox.open({ hostNetwork: pod.spec?.hostNetwork === true }, context.removeAtExit);
     await using stack = new AsyncDisposableStack();
@@ -121,6 +122,15 @@ export class StandIn implements AsyncDisposable {
 
   get namespace(): string {
     return this.#pods.namespace;
+  }
+
+  get name(): string {
+    return this.#pods.name;
+  }
+
+  /** The Deployment, as `NAMESPACE/NAME`. */
+  get key(): string {
+    return `${this.namespace}/${this.name}`;
   }
 
   get identity(): Identity {
@@ -207,7 +217,7 @@ export class StandIn implements AsyncDisposable {
     const process = new PodProcess({
       launch: prepared,
       probe: this.#spec.readinessProbe,
-      usualStartMs: 2 * this.#slowestStartMs,
+      usualStartMs: Math.min(2 * this.#fastestStartMs, this.timeoutMs / 2),
       check: async () => await this.#check(hasRequested),
       onReadiness: async ({ isReady }) => {
         this.#isReady = isReady;
@@ -221,7 +231,7 @@ export class StandIn implements AsyncDisposable {
         cluster.time.fireRetries();
       },
       onStopped: async () => {
-        this.#slowestStartMs = Math.max(this.#slowestStartMs, process.startMs ?? 0);
+        this.#fastestStartMs = Math.min(this.#fastestStartMs, process.startMs ?? Infinity);
         await follower[Symbol.asyncDispose]();
         await Promise.all([this.markStopped(), release()]);
       },
@@ -240,8 +250,10 @@ export class StandIn implements AsyncDisposable {
   async #check(hasRequested: () => boolean): Promise<string | undefined> {
     const port = this.#container.probePort;
     if (port === undefined) return hasRequested() ? undefined : 'the operator has made no request';
-    const problem =
-      (await this.#network.refusalAt(port)) ?? (await this.#container.probe(this.#pod, this.#network.addressOf(port)));
+    // A TLS server would log the bare connection as an error, and only a TCP probe needs it.
+    const refusal = this.#spec.readinessProbe?.tcpSocket && (await this.#network.refusalAt(port));
+    const failure = refusal ?? (await this.#container.probe(this.#pod, this.#network.addressOf(port)));
+    const problem = failure && (refusal ?? (await this.#network.refusalAt(port)) ?? failure);
     return problem && `its readiness probe fails: ${problem}`;
   }
 

@@ -3,7 +3,6 @@ import { unlessGone } from '@naru/client';
 import { until } from '@naru/component/poll';
 import type { EmbeddedCluster, EmbeddedSnapshot } from '@naru/embedded';
 import { Operator, type OperatorOptions } from '../faults/operator.ts';
-import type { StandIn } from './stand-in.ts';
 
 /** An operator that is Ready and has been silent for this long has written its certificate, if it has one. */
 const SILENCE_MS = 500;
@@ -13,22 +12,21 @@ const WRITING_MS_MAX = 3000;
 const trustingKeys = /^\/registry\/(?:\w+webhookconfigurations|apiextensions\.k8s\.io|apiregistration\.k8s\.io)\//u;
 
 /**
- * The snapshot from which each run of a stand-in starts. An operator that mounts an empty Secret probably writes its certificate
+ * The snapshot from which each run starts. An operator that mounts an empty Secret probably writes its certificate
  * there, which is slow and differs each time. It is therefore started once, and the runs keep its Secrets and CA bundles.
  */
-export async function startingPoint(
-  cluster: EmbeddedCluster,
-  options: OperatorOptions & { readonly standIn: StandIn },
-): Promise<EmbeddedSnapshot> {
-  const { context, standIn } = options;
-  const { namespace, mountedSecrets } = standIn;
+export async function startingPoint(cluster: EmbeddedCluster, options: OperatorOptions): Promise<EmbeddedSnapshot> {
+  const { context, programs } = options;
+  const standIns = programs.flatMap(({ standIn }) => standIn ?? []);
   const countEmpty = async (): Promise<number> => {
     const all = await Promise.all(
-      mountedSecrets.map(async (name) => await unlessGone(context.client.get(secrets, name, { namespace }))),
+      standIns.flatMap(({ namespace, mountedSecrets }) =>
+        mountedSecrets.map(async (name) => await unlessGone(context.client.get(secrets, name, { namespace }))),
+      ),
     );
     return all.filter((each) => Object.values(each?.data ?? {}).join('') === '').length;
   };
-  await standIn.markStopped();
+  for (const each of standIns) await each.markStopped();
   const before = await cluster.snapshot();
   const empty = await countEmpty();
   if (empty === 0) return before;
@@ -44,7 +42,7 @@ export async function startingPoint(
   }
   if ((await countEmpty()) === empty) return await cluster.restore(before).then(() => before);
   const isKept = ({ key }: { readonly key: string }): boolean =>
-    key.startsWith(`/registry/secrets/${namespace}/`) || trustingKeys.test(key);
+    standIns.some(({ namespace }) => key.startsWith(`/registry/secrets/${namespace}/`)) || trustingKeys.test(key);
   const { entries } = await cluster.snapshot();
   await cluster.restore({
     ...before,
