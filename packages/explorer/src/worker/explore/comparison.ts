@@ -300,6 +300,8 @@ export class Comparison {
       for (const [path, value] of [...leavesOf(object), ...origin]) {
         // A fault may change the number of updates, but not whether the status is up to date.
         const isGeneration = path.endsWith('.observedGeneration');
+        // An object without a spec reports the generation of another.
+        if (isGeneration && !('spec' in object)) continue;
         const shown = isGeneration ? (value === metadata.generation ? 'current' : 'outdated') : value;
         getOrInsert(group.fields, mask(path), () => []).push(
           JSON.stringify(typeof shown === 'string' ? mask(shown) : shown),
