@@ -101,11 +101,12 @@ await t.test('times, UIDs, addresses, nodes, counters and orders are ignored wit
       },
     });
   t.strictSame(compare([pod(1)], pod(2)), []);
-  const observed = (observedGeneration: number): State =>
-    one('Ferry/a', { metadata: { generation: 2 }, status: { observedGeneration } });
+  const observed = (observedGeneration: number, more: object = { spec: {} }): State =>
+    one('Ferry/a', { ...more, metadata: { generation: 2 }, status: { observedGeneration } });
   t.strictSame(compare([observed(2)], observed(1)), [
     'Ferry/a:status.observedGeneration is "outdated" instead of "current"',
   ]);
+  t.strictSame(compare([observed(2, {})], observed(1, {})), [], 'without a spec, it is that of another object');
 });
 
 await t.test('objects with varying names are counted, and references to them match', async (t) => {

@@ -223,13 +223,14 @@ await t.test('a lagging watch catches up even if the operator and the garbage co
     };
   };
   const scenario = async (): Promise<void> => {
+    creations = 0;
     await cluster.apply(db);
     await cluster.waitFor('Secret/db');
     await cluster.delete('ConfigMap/db');
   };
   const replay = { type: 'lag-watch', target: 'ConfigMap/db', occurrence: 2 } as const;
   t.match(await explore(correct, { operator, scenario, replay }), { ok: true, trials: 1 });
-  t.ok(creations < 60, `${creations} creations`);
+  t.ok(creations < 60, `${creations} creations in the last run`);
 });
 
 await t.test('an invariant catches a leak that `ignore` hides', async (t) => {

@@ -192,7 +192,7 @@ webhooks:
 });
 
 await t.test('a write waits for its kind until its timeout', async (t) => {
-  const definition = `{ apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: { name: tickets.example.com },
+  const definition = `---\n{ apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: { name: tickets.example.com },
     spec: { group: example.com, scope: Namespaced, names: { kind: Ticket, plural: tickets },
       versions: [{ name: v1, served: true, storage: true, schema: { openAPIV3Schema: { type: object } } }] } }`;
   const later = "{ script: 'sleep 3; kubectl create --validate=false -f crd.txt --cache-dir=cache', background: true }";
