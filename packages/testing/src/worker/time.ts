@@ -46,7 +46,12 @@ export function attach(
 ): void {
   let isAttached = true;
   const call = async (method: keyof TimeParticipant, ms = 0): Promise<number | undefined> => {
-    const reply = isAttached ? await invoke(callback, method, ms) : undefined;
+    if (!isAttached) return undefined;
+    const reply = await invoke(callback, method, ms).catch((error: unknown) => {
+      // An earlier call has learned of the detachment, and released the callback.
+      if (isAttached) throw error;
+      return undefined;
+    });
     if (reply !== 'detached') return reply;
     isAttached = false;
     attachment[Symbol.dispose]();
