@@ -95,7 +95,7 @@ await t.test('an operator that repairs a fault at its next requeue passes', asyn
 
 await t.test('a CRD that comes and goes is no damage, nor is its APIService', async (t) => {
   const name = 'tickets.tickets.example.com';
-  /** After a restart, it creates a CRD and deletes it again. */
+  /** At each reconciliation, it creates a CRD and deletes it again. */
   const triesDefinition: Reconcile = async (wish, client, signal) => {
     const version = { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } };
     const spec = {
@@ -110,14 +110,10 @@ await t.test('a CRD that comes and goes is no damage, nor is its APIService', as
       metadata: { name },
       spec,
     };
-    const write = async (): Promise<unknown> =>
-      await client.patch(customResourceDefinitions, name, 'apply', definition, { fieldManager: 'test' });
-    const isRestart = (await unlessGone(client.get(secrets, 'child-1', inDefault))) !== undefined;
-    await writeChild(wish, client);
-    if (!isRestart) return;
-    await write();
+    await client.patch(customResourceDefinitions, name, 'apply', definition, { fieldManager: 'test' });
     await delay(300, undefined, { signal });
     await client.delete(customResourceDefinitions, name);
+    await writeChild(wish, client);
   };
   const replay = { type: 'restart', target: 'Secret', step: 1 } as const;
   t.match(await explore(triesDefinition, ['1'], { replay, patience: '1s' }), { ok: true, trials: 1 });
