@@ -16,7 +16,7 @@ import {
   testEnvironment,
 } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { RELAY_SOCKET } from '../../../packages/ingress/src/native/dialect.ts';
+import { CLOSING_FILE, RELAY_SOCKET } from '../../../packages/ingress/src/native/dialect.ts';
 import { certificateOf } from '../../../packages/ingress/src/native/plan.ts';
 import { ENDPOINT_GENERATIONS_MAX, OLD_GENERATIONS_MAX } from '../../../packages/ingress/src/native/proxy-process.ts';
 import { nginx, rule } from '../../../packages/ingress/test/ingress-fixture.ts';
@@ -98,6 +98,26 @@ await t.test('a rollout under load fails no request', async (t) => {
   await traffic[Symbol.asyncDispose]();
   t.strictSame([...traffic.answers].sort(), ['0', '1', '2', '3', '4', '5', '6']);
 });
+
+if (proxy.name === 'nginx')
+  await t.test('a reload lasts until its slowest worker has been replaced', async (t) => {
+    await using fixture = await observedIngress({ nativeProxy: { ...proxy, workers: 2 } });
+    await fixture.service('web', [await fixture.listen(newPod('pod'))]);
+    await fixture.reloads();
+    const { pid, dir } = await fixture.master();
+    await eventually(async () => (await childrenOf(pid)).length === 2);
+    const [slow = NaN, quick = NaN] = await childrenOf(pid);
+    {
+      process.kill(slow, 'SIGSTOP');
+      using _ = { [Symbol.dispose]: () => void process.kill(slow, 'SIGCONT') };
+      await fixture.apply('web', web());
+      await eventually(() => !existsSync(`/proc/${quick}`));
+      t.equal(await text(await send(fixture.ingress.httpPort, false)), 'pod');
+      t.ok(existsSync(join(dir, CLOSING_FILE)), 'the slow worker will ask its clients to close their connections');
+    }
+    await fixture.reloads();
+    t.notOk(existsSync(join(dir, CLOSING_FILE)));
+  });
 
 await t.test('during a rollout, a GET is retried if its pod closes the connection', async (t) => {
   await using fixture = await observedIngress();

@@ -260,7 +260,7 @@ export const nginx: Dialect = {
   drainSignal: 'SIGQUIT',
   log: {
     started: /^\S+ \S+ \[notice\] \S+ start worker process \d/u,
-    reloaded: /^\S+ \S+ \[notice\] \S+ gracefully shutting down/u,
+    reloaded: /^\S+ \S+ \[notice\] (\d+)#\d+: gracefully shutting down/u,
     workerStarted: /^\S+ \S+ \[notice\] \S+ start worker process (\d+)$/u,
     workerExited: /^\S+ \S+ \[\w+\] \S+ worker process (\d+) exited/u,
     refused: /^\S+ \S+ \[emerg\] \S+ (?!initgroups|bind)/u,

@@ -36,6 +36,11 @@ const OLD_WORKER_GRACE_MS = 240_000;
 
 type Files = Readonly<Record<string, string>>;
 
+interface Worker {
+  readonly generation: number;
+  readonly startedAt: number;
+}
+
 interface ProxyProcessOptions {
   readonly dialect: Dialect;
   readonly program: string;
@@ -89,7 +94,9 @@ export class ProxyProcess implements AsyncDisposable {
   #directory: Directory;
   readonly #events = new EventEmitter<{ started: []; reloaded: []; error: [Error] }>().on('error', () => undefined);
   /** By pid, oldest first. */
-  readonly #workers = new Map<number, { readonly generation: number; readonly startedAt: number }>();
+  readonly #workers = new Map<number, Worker>();
+  /** The progress of the latest reload. `pendingPids` are the workers that it has yet to replace. */
+  #reload = { isReported: false, pendingPids: new Set<number>() };
   #master: ChildProcess | undefined;
   #generation = 0;
   readonly #written = new Map<string, string>();
@@ -130,6 +137,7 @@ export class ProxyProcess implements AsyncDisposable {
     await this.#retireGeneration();
     for (let i = 0; i < RETIREMENT_TICKS && this.isRunning; i++) await systemClock.sleep(1);
     this.#generation = generation;
+    this.#reload = { isReported: false, pendingPids: new Set(this.#generations().at(-1)?.keys()) };
     this.#problems = [];
     const done = once(this.#events, this.isRunning ? 'reloaded' : 'started', {
       signal: AbortSignal.timeout(LOAD_TIMEOUT_MS),
@@ -248,12 +256,17 @@ export class ProxyProcess implements AsyncDisposable {
     await retired.catch(() => undefined);
   }
 
+  /** The running workers of each configuration, oldest first. */
+  #generations(): readonly ReadonlyMap<number, Worker>[] {
+    return Array.from(Map.groupBy(this.#workers, ([, each]) => each.generation).values(), (each) => new Map(each));
+  }
+
   /** The replaced configurations whose workers still run. `oldestMs` is the time since the oldest was replaced. */
   #oldGenerations(): { readonly count: number; readonly oldestPids: readonly number[]; readonly oldestMs: number } {
-    const [oldest = [], ...later] = Map.groupBy(this.#workers, ([, each]) => each.generation).values();
+    const [oldest, ...later] = this.#generations();
     const now = systemClock.monotonic();
-    const oldestMs = now - (later[0]?.[0]?.[1].startedAt ?? now);
-    return { count: later.length, oldestPids: oldest.map(([pid]) => pid), oldestMs };
+    const oldestMs = now - (later[0]?.values().next().value?.startedAt ?? now);
+    return { count: later.length, oldestPids: [...(oldest?.keys() ?? [])], oldestMs };
   }
 
   /** Ends the oldest generations until one more may become old. At the limit, each gets at least DRAIN_TIMEOUT_MS. */
@@ -327,11 +340,25 @@ export class ProxyProcess implements AsyncDisposable {
     const [, started] = log.workerStarted.exec(line) ?? [];
     if (started !== undefined)
       this.#workers.set(Number(started), { generation: this.#generation, startedAt: systemClock.monotonic() });
-    this.#workers.delete(Number(log.workerExited.exec(line)?.[1]));
+    const exited = Number(log.workerExited.exec(line)?.[1]);
+    this.#workers.delete(exited);
     if (log.refused.test(line)) this.#fail('refused its configuration');
     if (log.started.test(line)) this.#events.emit('started');
-    // Each of nginx's replaced workers reports the reload, possibly during the next one.
-    if (log.reloaded.test(line) && [...this.#workers.values()].at(-1)?.generation === this.#generation)
-      this.#events.emit('reloaded');
+    this.#followReload(log.reloaded.exec(line), exited);
+  }
+
+  /**
+   * HAProxy's master reports a reload once, and each of nginx's replaced workers reports it with its pid. Until it has, a worker takes
+   * requests with the old configuration, and must ask their clients to close the connection.
+   */
+  #followReload(report: RegExpExecArray | null, exitedPid: number): void {
+    const reload = this.#reload;
+    reload.pendingPids.delete(exitedPid);
+    if (report !== null && [...this.#workers.values()].at(-1)?.generation === this.#generation) {
+      reload.isReported = true;
+      if (report[1] === undefined) reload.pendingPids.clear();
+      else reload.pendingPids.delete(Number(report[1]));
+    }
+    if (reload.isReported && reload.pendingPids.size === 0) this.#events.emit('reloaded');
   }
 }
