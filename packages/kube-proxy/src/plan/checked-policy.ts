@@ -1,4 +1,4 @@
-/** Parses NetworkPolicies. Stored ones may predate today's validation, so nothing in a spec is taken on trust. */
+/** Parses NetworkPolicies. A stored one may be invalid, so nothing in a spec is taken on trust. */
 import {
   type Model,
   cidrCovers,

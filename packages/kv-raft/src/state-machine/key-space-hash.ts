@@ -7,7 +7,7 @@ import type { MvccStore } from '../mvcc/store.ts';
 
 /**
  * Must change whenever the same store would hash differently, for example with a new record encoding. Members compare only hashes
- * of the same version. Releases that report no version compute version 1.
+ * of the same version.
  */
 export const HASH_VERSION = 1;
 

@@ -198,9 +198,8 @@ reap the old processes.
 
 Services keep answering, but watches, kubectl exec and port-forward, and long connections through the
 ingress or a userspace kube-proxy are interrupted. A store of one or two members pauses. Killed and paused
-processes start again, and the dashboard gets a new token. From a release without this command, the
-supervisor moves to the background, and DNS, the ingress and userspace NodePorts pause once. A compact cluster
-restarts all its processes at once, so its API, DNS, ingress and userspace proxy are down meanwhile.
+processes start again, and the dashboard gets a new token. A compact cluster restarts all its processes
+at once, so its API, DNS, ingress and userspace proxy are down meanwhile.
 Without root, or before Linux 5.14, a connection that arrives just as an old process closes its port fails.
 
 Run it on one machine at a time: on the control-plane machines first, then on the workers.`,

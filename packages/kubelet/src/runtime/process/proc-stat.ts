@@ -27,7 +27,7 @@ export function pidNamespaceId(): string {
   return `${readOrEmpty('/proc/sys/kernel/random/boot_id').trim()} ${readProcessStat(1)?.startTicks ?? ''}`;
 }
 
-/** Whether processes started under the id `recorded` may still be running. Older records contain only the boot id. */
+/** Whether processes started under the id `recorded` may still be running. A record may contain only the boot id. */
 export function isSamePidNamespace(recorded: string | undefined, current: string): boolean {
   return recorded === undefined || recorded === current || recorded === current.split(' ')[0];
 }
