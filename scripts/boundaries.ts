@@ -231,28 +231,23 @@ const purePaths: readonly string[] = [
   'packages/apiserver/src/flowcontrol/queuing',
   'packages/controller-manager/src/canonical-json.ts',
   'packages/controller-manager/src/without-zeros.ts',
-  'packages/embedded/src/snapshot/plan.ts',
   'packages/explorer/src/chainsaw/expressions',
   'packages/explorer/src/explore/failure-groups.ts',
   'packages/explorer/src/explore/patience.ts',
   'packages/explorer/src/explore/schedule.ts',
   'packages/explorer/src/explore/summary.ts',
+  'packages/explorer/src/suite/suite-budget.ts',
+  'packages/explorer/src/worker/explore/verdict.ts',
   'packages/explorer/src/worker/explore/comparison.ts',
   'packages/explorer/src/worker/explore/history.ts',
   'packages/explorer/src/worker/explore/journal.ts',
-  'packages/explorer/src/worker/explore/plan.ts',
   'packages/explorer/src/worker/explore/visibility.ts',
   'packages/explorer/src/worker/explore/distinct-reads.ts',
   'packages/explorer/src/worker/explore/run-state.ts',
   'packages/scheduler/src/devices',
   'packages/scheduler/src/plugins',
-  'packages/kube-proxy/src/plan',
-  'packages/cluster-dns/src/plan',
-  'packages/ingress/src/plan',
-  'packages/metrics-server/src/plan',
   'packages/cluster-dns/src/message',
   'packages/dashboard/src/model',
-  'packages/kubelet/src/plan',
   'packages/kubelet/src/runtime/hollow/hollow-life.ts',
   'packages/naru/src/spec',
   'packages/node/src/host-paths.ts',
@@ -260,11 +255,11 @@ const purePaths: readonly string[] = [
 ];
 /** Reads the generated schemas, two files of its own package, at first use: everything else of packages/api is pure. */
 const impureByDesign: ReadonlySet<string> = new Set(['packages/api/src/schemas.ts']);
-/** Every controller's `plan.ts`, and its `plan/` where that is several files. */
-const purePlan = /^packages\/controller-manager\/src\/[^/]+\/plan(?:\.ts$|\/)/u;
-/** Of Node's modules, pure code may use assert, buffer and path, `createHash`, and the tests for IP addresses. */
+/** Every `plan.ts` and `plan/` in a package's source is pure too. */
+const purePlan = /^packages\/[^/]+\/src\/(?:[^/]+\/)*plan(?:\.ts$|\/)/u;
+/** Of Node's modules, pure code may use assert, buffer and path, hashes, the parser of private keys, and the tests for IP addresses. */
 const impure =
-  /\b(async(?!:)|await|Promise|setTimeout|setInterval|Math\.random|Date\.now|performance\.now|process\.)\b|new Date\(\)|(?<!\{ (?:createHash|(?:isIP, )?isIPv4) \} )from 'node:(?!assert|buffer|path)|from '(pino|undici|fastify)/u;
+  /\b(async(?!:)|await|Promise|setTimeout|setInterval|Math\.random|Date\.now|performance\.now|process\.)\b|new Date\(\)|(?<!\{ (?:createHash|createPrivateKey, hash|(?:isIP, )?isIPv4) \} )from 'node:(?!assert|buffer|path)|from '(pino|undici|fastify)/u;
 
 /** Where a source lies; its bundle lies elsewhere. Only the bundler, which runs from its source, and naru, which tells the two apart, may ask. */
 const ownPlace = /import\.meta\.(dirname|filename)/u;

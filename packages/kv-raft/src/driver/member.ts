@@ -79,8 +79,8 @@ const PUBLISH_ELECTIONS = 5;
 const MEASURE_TICKS = 10;
 
 /**
- * Drives one member's Raft core: feeds it ticks, messages and proposals, and processes each Ready by persisting, then sending,
- * then applying. All state transitions are synchronous; only disk and network I/O is awaited.
+ * Drives one member's Raft core: feeds it ticks, messages and proposals, and persists, sends and applies each Ready. Votes and
+ * acknowledgments wait for the disk. All state transitions are synchronous; only disk and network I/O is awaited.
  */
 export class Member<R> implements Consensus<R> {
   readonly failed: Promise<never>;
