@@ -4,7 +4,7 @@ import t from '@naru/testkit/tap';
 import { slow } from '@naru/testkit/scale';
 import { BATCH_PATH, isEtcdError, prefixRangeEnd, type WatchResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
-import { startStore, StoreRecorder } from '@naru/testkit';
+import { freePort, startStore, StoreRecorder } from '@naru/testkit';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
@@ -163,9 +163,7 @@ await t.test('ends a watch with its signal, and reports a compacted start revisi
 });
 
 await t.test('fails over when an endpoint refuses the connection', async (t) => {
-  const closed = createServer();
-  const refusing = await listen(closed);
-  await new Promise((resolve) => closed.close(resolve));
+  const refusing = `http://127.0.0.1:${await freePort()}`;
   await using failover = new EtcdClient({ endpoints: [refusing, store.clientUrl], random: () => 0 });
   await failover.put({ key: bytes('failover'), value: bytes('x') });
   t.equal((await failover.range({ key: bytes('failover') })).count, 1);

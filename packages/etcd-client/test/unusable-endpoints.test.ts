@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import type { AddressInfo, Server } from 'node:net';
-import { startStore } from '@naru/testkit';
+import { freePort, startStore } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
 import { checkEndpoint, EtcdClient } from '../src/index.ts';
 
@@ -53,8 +53,7 @@ await t.test('with only a learner, a write is known not to be applied', async (t
 
 await t.test('checkEndpoint names the cause and the remedy', async (t) => {
   t.equal(await checkEndpoint(store.clientUrl), undefined);
-  const closed = await listen(createServer());
-  servers.pop()?.close();
+  const closed = `http://127.0.0.1:${await freePort()}`;
   const certificateUsers =
     'CommonName of client sending a request against gateway will be ignored and not used as expected\n';
   for (const [url, cause, remedy] of [
