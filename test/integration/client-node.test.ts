@@ -17,7 +17,7 @@ import {
   type V1ConfigMap,
 } from '@kubernetes/client-node';
 import t from '@naru/testkit/tap';
-import { scaled } from '@naru/testkit/scale';
+import { scaled, slow } from '@naru/testkit/scale';
 import { startCluster } from '@naru/naru';
 import { eventually } from '@naru/testkit';
 
@@ -108,7 +108,7 @@ async function breakingProxy(
   };
 }
 
-await t.test('an informer misses no change while its connection is cut repeatedly', async (t) => {
+await t.test('an informer misses no change while its connection is cut repeatedly', slow, async (t) => {
   const proxy = await breakingProxy(Number(new URL(cluster.server).port));
   const broken = new KubeConfig();
   broken.loadFromString(cluster.kubeconfig.replaceAll(cluster.server, `https://127.0.0.1:${proxy.port}`));

@@ -1,5 +1,6 @@
 // The controllers together, under RBAC, with the real API server, scheduler and hollow kubelets. Time is frozen.
 import assert from 'node:assert/strict';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import {
   configMaps,
@@ -105,7 +106,7 @@ await t.test('a Deployment is rolled out, updated, rolled back and scaled, and i
   t.equal((await list(pods, 'app=web')).length, 4);
 });
 
-await t.test('the pods of a failed node are replaced on another node', async (t) => {
+await t.test('the pods of a failed node are replaced on another node', slow, async (t) => {
   const tolerations = ['not-ready', 'unreachable'].map((key) => ({
     key: `node.kubernetes.io/${key}`,
     operator: 'Exists',
@@ -130,7 +131,7 @@ await t.test('the pods of a failed node are replaced on another node', async (t)
   t.same((await client.get(nodes, 'node-2')).spec?.taints ?? [], []);
 });
 
-await t.test('background, foreground and orphan deletion of a Deployment', async (t) => {
+await t.test('background, foreground and orphan deletion of a Deployment', slow, async (t) => {
   const remove = async (propagationPolicy: 'Background' | 'Foreground' | 'Orphan'): Promise<void> => {
     await client.delete(deployments, 'web', { namespace, body: { propagationPolicy } });
     await cluster.settle();
@@ -165,7 +166,7 @@ await t.test('background, foreground and orphan deletion of a Deployment', async
   t.same(await podUids(), before, 'the ReplicaSet is adopted with its pods');
 });
 
-await t.test('a DaemonSet, a StatefulSet and a Job run their pods', async (t) => {
+await t.test('a DaemonSet, a StatefulSet and a Job run their pods', slow, async (t) => {
   const selector = (app: string) => ({ matchLabels: { app } });
   const meta = (name: string) => ({ name, namespace });
   await client.create(daemonSets, {
@@ -214,7 +215,7 @@ await t.test('a DaemonSet, a StatefulSet and a Job run their pods', async (t) =>
   );
 });
 
-await t.test('deleting a namespace deletes its content, including a claim that is in use', async (t) => {
+await t.test('deleting a namespace deletes its content, including a claim that is in use', slow, async (t) => {
   const inTeam = { namespace: 'team' };
   await client.create(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'team' } });
   for (const name of ['data', 'unused'])

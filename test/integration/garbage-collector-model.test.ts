@@ -1,7 +1,7 @@
 // The garbage collector and the real API server, against a model that has no graph and no memory: it looks only at the objects.
 import assert from 'node:assert/strict';
 import t from '@naru/testkit/tap';
-import { propertyRuns } from '@naru/testkit/scale';
+import { propertyRuns, slow } from '@naru/testkit/scale';
 import { isBeingDeleted, hasFinalizer, secrets, type OwnerReference, type Stored } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { start } from '@naru/embedded';
@@ -74,6 +74,7 @@ function assertJustified(before: Objects, after: Objects): void {
 
 await t.test(
   'any sequence of deletes, finalizer removals and owner changes is collected as the model says',
+  slow,
   async (t) => {
     const controllers = ['garbage-collector-controller'];
     await using cluster = await start({ nodes: 0, time: 'frozen', seed: 1, controllers }, testEnvironment());

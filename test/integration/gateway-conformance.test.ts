@@ -2,6 +2,7 @@
 // Each test is named after its upstream counterpart and has its own namespace. test/e2e/clients.test.ts covers the way through kube-proxy.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { slow } from '@naru/testkit/scale';
 import type { AddressInfo } from 'node:net';
 import {
   customResourceDefinitions,
@@ -285,8 +286,8 @@ function pick(value: unknown, expected: unknown): unknown {
   return Object.fromEntries(Object.entries(expected).map(([key, each]) => [key, pick(Reflect.get(value, key), each)]));
 }
 
-async function conforms(name: string, body: (scope: Scope, t: Test) => Promise<void>): Promise<void> {
-  await t.test(name, async (t) => await body(await new Scope(t, name.toLowerCase()).init(), t));
+async function conforms(name: string, body: (scope: Scope, t: Test) => Promise<void>, options = {}): Promise<void> {
+  await t.test(name, options, async (t) => await body(await new Scope(t, name.toLowerCase()).init(), t));
 }
 
 // First, so that the restarted ingress has no HTTPS listeners to open.
@@ -817,13 +818,17 @@ function isWeighted(t: Test, outcomes: readonly unknown[]): void {
   t.ok(Math.abs(share - 0.75) < 0.19, `share of a: ${share}`);
 }
 
-await conforms('HTTPRouteWeight', async (s, t) => {
-  await s.serve(weighted(''));
-  const target = await s.target();
-  const outcomes: unknown[] = [];
-  while (outcomes.length < SAMPLES) outcomes.push((await ask(target)).outcome);
-  isWeighted(t, outcomes);
-});
+await conforms(
+  'HTTPRouteWeight',
+  async (s, t) => {
+    await s.serve(weighted(''));
+    const target = await s.target();
+    const outcomes: unknown[] = [];
+    while (outcomes.length < SAMPLES) outcomes.push((await ask(target)).outcome);
+    isWeighted(t, outcomes);
+  },
+  slow,
+);
 
 await conforms('GRPCExactMethodMatching', async (s) => {
   const method = (name: string): object => ({ method: { service: 'test.One', method: name } });
@@ -844,7 +849,11 @@ await conforms('GRPCRouteListenerHostnameMatching', async (s) => {
   await s.calls(hosts({ ...byListener, 'blog.test': 'UNIMPLEMENTED', 'no.test': 'UNIMPLEMENTED' }));
 });
 
-await conforms('GRPCRouteWeight', async (s, t) => {
-  await s.serve(weighted('grpc-'), grpcRoutes);
-  isWeighted(t, await call(await s.target(), {}, SAMPLES));
-});
+await conforms(
+  'GRPCRouteWeight',
+  async (s, t) => {
+    await s.serve(weighted('grpc-'), grpcRoutes);
+    isWeighted(t, await call(await s.target(), {}, SAMPLES));
+  },
+  slow,
+);

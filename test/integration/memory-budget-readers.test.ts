@@ -1,6 +1,7 @@
 // The API server's report of its memory budget, as the pod garbage collector and `naru status` read it.
 import { RestClient } from '@naru/client';
 import { freePort } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { ApiFixture, startVirtualStore } from '../../packages/apiserver/test/api-fixture.ts';
 import { MemoryBudgetCheck } from '../../packages/controller-manager/src/pod-gc/memory-budget-check.ts';
@@ -37,7 +38,7 @@ async function readAt(store: Awaited<ReturnType<typeof startVirtualStore>>, memo
   };
 }
 
-await t.test('the readers of the memory budget understand the API server', async (t) => {
+await t.test('the readers of the memory budget understand the API server', slow, async (t) => {
   await using store = await startVirtualStore();
   const none = { isExceeded: false, atSecurePort: undefined, atMetricsPort: undefined, ofOtherUser: 403 };
   t.strictSame(await readAt(store, undefined), none);

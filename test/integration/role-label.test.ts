@@ -2,10 +2,11 @@ import { nodes, wellKnownLabels } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster } from '@naru/naru';
 import { eventually, testEnvironment } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { keepRoleLabel } from '../../packages/naru/src/supervisor/services/nodes/role-label.ts';
 
-await t.test("a control-plane machine keeps its own Node labeled, and leaves the user's value", async (t) => {
+await t.test("a control-plane machine keeps its own Node labeled, and leaves the user's value", slow, async (t) => {
   await using cluster = await startCluster({ nodes: 0 });
   await using client = new RestClient(await loadKubeconfig(cluster.kubeconfigPath));
   const label = wellKnownLabels.controlPlaneRole;

@@ -9,6 +9,7 @@ import {
   StatusError,
 } from '@naru/api';
 import fc from 'fast-check';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 
 function refusal(run: () => unknown): string {
@@ -162,7 +163,7 @@ await t.test('JSON patch applies the operations of RFC 6902, and rejects invalid
   t.end();
 });
 
-await t.test('the size and running time of a patch are bounded', (t) => {
+await t.test('the size and running time of a patch are bounded', slow, (t) => {
   const bomb = Array.from({ length: 40 }, (_, i) => ({ op: 'copy', from: '', path: `/c${i}` }));
   t.match(
     refusal(() => applyJsonPatch({ a: 'x'.repeat(1000) }, bomb)),

@@ -3,6 +3,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { settle, VirtualClock } from '@naru/testkit';
@@ -114,7 +115,7 @@ await t.test("requests are logged at the policy's level, without Secret data", a
   t.notMatch(await readFile(path, 'utf8'), /hunter2|aHVudGVyMg/u);
 });
 
-await t.test('a write is logged with its outcome, although the client disconnects first', async (t) => {
+await t.test('a write is logged with its outcome, although the client disconnects first', slow, async (t) => {
   const path = join(dir, 'disconnected.log');
   await using store = await startVirtualStore();
   const log = { path, maxAgeDays: 0, maxBackups: 0, maxSizeMegabytes: 0 };

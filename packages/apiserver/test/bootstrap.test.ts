@@ -1,3 +1,4 @@
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { BATCH_PATH, prefixRangeEnd } from '@naru/etcd';
 import { StoreRecorder } from '@naru/testkit';
@@ -6,7 +7,7 @@ import { ApiFixture, etcdClientOf, startStore } from './api-fixture.ts';
 
 const rbac = '/apis/rbac.authorization.k8s.io/v1';
 
-await t.test('a starting server reconciles modified default roles and bindings', async (t) => {
+await t.test('a starting server reconciles modified default roles and bindings', slow, async (t) => {
   await using store = await startStore();
   const role = `${rbac}/clusterroles/system:kube-scheduler`;
   const binding = `${rbac}/clusterrolebindings/system:kube-scheduler`;
@@ -28,7 +29,7 @@ await t.test('a starting server reconciles modified default roles and bindings',
   t.match((await api.request('GET', binding)).body, { roleRef: { name: 'system:kube-scheduler' } });
 });
 
-await t.test('a new store is bootstrapped in five requests', async (t) => {
+await t.test('a new store is bootstrapped in five requests', slow, async (t) => {
   await using store = await startStore('in-memory');
   await using recorder = await StoreRecorder.start(store);
   await using _api = await ApiFixture.start(recorder);

@@ -1,5 +1,6 @@
 /** CEL cost limits through the API: the estimate when an expression is defined, and the actual cost when it runs. */
 import { mock } from 'node:test';
+import { slow } from '@naru/testkit/scale';
 import t, { containing, type Test } from '@naru/testkit/tap';
 import type { UnstructuredObject } from '@naru/api';
 import { formatFieldError } from '@naru/api';
@@ -179,6 +180,7 @@ async function underPolicy(
 
 await t.test(
   'validations, variables, match conditions and mutations of policies stop at their cost limits',
+  slow,
   async (t) => {
     const limit = 'operation cancelled: actual cost limit exceeded';
     const budget = 'validation failed due to running out of cost budget, no further validation rules will be run';

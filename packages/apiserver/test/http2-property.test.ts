@@ -6,7 +6,7 @@ import type { Header } from '@naru/component/http2';
 import { RawHttp2Client, selfSignedCertificate } from '@naru/testkit';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
-import { propertyRuns } from '@naru/testkit/scale';
+import { propertyRuns, slow } from '@naru/testkit/scale';
 import { ApiFixture, startStore } from './api-fixture.ts';
 
 await using store = await startStore();
@@ -104,7 +104,7 @@ const request = fc.record({
     .map(([before, after]) => [...before, admin, ...after]),
 });
 
-await t.test('any request gets the same answer over HTTP/1.1 and HTTP/2', async (t) => {
+await t.test('any request gets the same answer over HTTP/1.1 and HTTP/2', slow, async (t) => {
   const kinds = new Set<string>();
   const isSame = async (each: Request): Promise<void> => {
     const [first, second] = await Promise.all([overHttp1(each), overHttp2(each)]);

@@ -80,7 +80,7 @@ class WatchCutter {
   }
 }
 
-await t.test('a full cluster refuses growth, and still starts, updates and deletes', async (t) => {
+await t.test('a full cluster refuses growth, and still starts, updates and deletes', slow, async (t) => {
   await using store = await startVirtualStore();
   const role = '/apis/rbac.authorization.k8s.io/v1/clusterroles/view';
   {
@@ -209,7 +209,7 @@ await t.test('each class of write has a fixed limit', async (t) => {
   t.strictSame(admittedAt(1.5), Object.keys(exempt), "users' new Leases are bounded");
 });
 
-await t.test('a full cluster admits the replacement of each pod that fails', async (t) => {
+await t.test('a full cluster admits the replacement of each pod that fails', slow, async (t) => {
   await using store = await startVirtualStore();
   await using api = await startFull(store, 1.05);
   const failed = { type: 'application/merge-patch+json', body: { status: { phase: 'Failed', reason: 'Evicted' } } };
@@ -222,7 +222,7 @@ await t.test('a full cluster admits the replacement of each pod that fails', asy
   }
 });
 
-await t.test('a pod that is created and deleted during a relist does not count', async (t) => {
+await t.test('a pod that is created and deleted during a relist does not count', slow, async (t) => {
   await using store = await startVirtualStore();
   await using client = etcdClientOf(store);
   assert(store.connect !== undefined);
@@ -239,7 +239,7 @@ await t.test('a pod that is created and deleted during a relist does not count',
   t.equal(await createPod(api, 'next'), 201);
 });
 
-await t.test('far above its budget, a cluster evicts pods, and reports a name that is taken', async (t) => {
+await t.test('far above its budget, a cluster evicts pods, and reports a name that is taken', slow, async (t) => {
   await using store = await startVirtualStore();
   await using api = await startFull(store, 2);
   t.strictSame([await createPod(api, 'first'), await createPod(api, 'second')], [409, 403]);

@@ -5,6 +5,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { mock } from 'node:test';
 import timers from 'node:timers/promises';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 import { BATCH_PATH } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
@@ -160,7 +161,7 @@ await t.test('a write fails when all its attempts are lost', async (t) => {
   t.equal(await direct.get('/registry/never'), undefined);
 });
 
-await t.test('the error reports how many members respond', async (t) => {
+await t.test('the error reports how many members respond', slow, async (t) => {
   const gone = `http://127.0.0.1:${await freePort()}`;
   // A member without a quorum accepts requests, and they time out.
   const alone = createHttpServer((request, response) => {

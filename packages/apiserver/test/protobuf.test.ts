@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t, { containing } from '@naru/testkit/tap';
-import { propertyRuns } from '@naru/testkit/scale';
+import { propertyRuns, slow } from '@naru/testkit/scale';
 import { apiVersionOf, builtInResources, configMaps as configMapResource, newExpired, schemaOf } from '@naru/api';
 import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
 import { protobufEncoder } from '../src/server/handlers/protobuf-response.ts';
@@ -35,7 +35,7 @@ const schemaArbitrary = new SchemaArbitrary({
   field: (name) => (name in fixedFields ? fc.constant(fixedFields[name]) : undefined),
 });
 
-await t.test('every built-in kind is the same after JSON, protobuf, JSON', (t) => {
+await t.test('every built-in kind is the same after JSON, protobuf, JSON', slow, (t) => {
   for (const resource of builtInResources) {
     const { kind, model } = resource;
     const apiVersion = apiVersionOf(resource);

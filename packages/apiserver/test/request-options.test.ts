@@ -1,4 +1,5 @@
 // Options, patches, YAML bodies and continue tokens are read as kube-apiserver reads them.
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { patchTypes } from '@naru/api';
 import { ApiFixture, etcdClientOf, startVirtualStore } from './api-fixture.ts';
@@ -77,7 +78,7 @@ await t.test('a YAML body may close a bracket below its key, and may have more d
   t.match(headers.get('warning'), /only the first YAML document/u);
 });
 
-await t.test('an expired continue token is answered with a token for the remaining keys', async (t) => {
+await t.test('an expired continue token is answered with a token for the remaining keys', slow, async (t) => {
   const path = '/api/v1/namespaces/kube-public/configmaps';
   const add = async (name: string): Promise<string> =>
     (await api.request('POST', path, { body: { metadata: { name } } })).body.metadata.resourceVersion ?? '';

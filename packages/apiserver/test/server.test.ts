@@ -2,6 +2,7 @@
 import { createPublicKey, verify, type JsonWebKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t, { containing } from '@naru/testkit/tap';
 import { apiVersionOf, builtInResources, namespaces, type Resource } from '@naru/api';
 import { DynamicTls } from '@naru/component';
@@ -16,7 +17,7 @@ async function succeeded(request: Promise<Answer>): Promise<Answer> {
   return answer;
 }
 
-await t.test('several servers can bootstrap an empty store at the same time', async (t) => {
+await t.test('several servers can bootstrap an empty store at the same time', slow, async (t) => {
   await using store = await startStore();
   const servers = await Promise.all([1, 2, 3].map(async () => ApiFixture.start(store)));
   const [first] = servers;
@@ -307,7 +308,7 @@ await t.test('a single server serves discovery, reviews and special resources', 
   });
 });
 
-await t.test('request header settings are published to extension API servers', async (t) => {
+await t.test('request header settings are published to extension API servers', slow, async (t) => {
   await using store = await startStore();
   const requestHeader = {
     allowedNames: ['front-proxy'],

@@ -2,6 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock, type Clock } from '@naru/component';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { ApiFixture, etcdClientOf, startStore, startVirtualStore } from './api-fixture.ts';
 import { StoreProxy } from './store-proxy.ts';
@@ -9,7 +10,7 @@ import { StoreProxy } from './store-proxy.ts';
 const RECONCILE_INTERVAL_MS = 10_000;
 const FILE_POLL_INTERVAL_MS = 2000;
 
-await t.test('the kubernetes Service lists each address that has a live server', async (t) => {
+await t.test('the kubernetes Service lists each address that has a live server', slow, async (t) => {
   await using store = await startVirtualStore();
   await using etcd = etcdClientOf(store);
   const { id: lease } = await etcd.leaseGrant({ ttl: 3600 });

@@ -6,6 +6,7 @@ import { connect } from 'node:http2';
 import { createServer } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { eventually, freePort, TestAuthority } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 import { request } from 'undici';
 import { LocalPeers } from '../src/server/local-peers.ts';
@@ -65,7 +66,7 @@ await t.test('with --listen-when-ready, a server accepts no connection until it 
   t.equal(await statusOf(port, '/readyz'), 200);
 });
 
-await t.test('a stopping server sends GOAWAY while it still serves requests', async (t) => {
+await t.test('a stopping server sends GOAWAY while it still serves requests', slow, async (t) => {
   await using store = await startVirtualStore();
   const authority = await TestAuthority.create('ca');
   const certificate = await authority.issue({ subject: [{ CN: ['apiserver'] }], hosts: [host] });
@@ -81,7 +82,7 @@ await t.test('a stopping server sends GOAWAY while it still serves requests', as
   await stopped;
 });
 
-await t.test('a server that is behind the store leaves the port to another, unless it is the last', async (t) => {
+await t.test('a server that is behind the store leaves the port to another, unless it is the last', slow, async (t) => {
   await using store = await startVirtualStore();
   await using lagging = await new StoreProxy(store).listen();
   const port = await freePort();

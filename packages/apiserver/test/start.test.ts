@@ -2,6 +2,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { parseFlags } from '@naru/component';
 import { TestAuthority, testEnvironment, VirtualClock } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { join } from 'node:path';
 import { Agent, request } from 'undici';
@@ -92,6 +93,7 @@ await t.test('a start that is aborted while the store is down leaves no timer be
 
 await t.test(
   'clusters that share a store with different prefixes allocate Service addresses independently',
+  slow,
   async (t) => {
     await using store = await startStore();
     const defaults = await toOptions(flagsFor(store.clientUrl));

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf, parseFlags } from '@naru/component';
 import { eventually } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { apiserverFlags, toOptions } from '../src/index.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
@@ -32,6 +33,7 @@ async function configOf(dir: string) {
 
 await t.test(
   'a static policy applies at once, also to the admission configuration, and is not in the API',
+  slow,
   async (t) => {
     await using store = await startVirtualStore();
     await using api = await ApiFixture.start(store, {

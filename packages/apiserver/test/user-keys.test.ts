@@ -273,7 +273,7 @@ await t.test(
   },
 );
 
-await t.test('every certificate of a client CA file is a trust anchor, and nothing above it is', async (t) => {
+await t.test('every certificate of a client CA file is a trust anchor, and nothing above it is', slow, async (t) => {
   const proxy = issue({ type: 'RSA' }, frontProxyCa);
   t.equal(await whoAmI({ ...withChain(proxy), headers: { 'x-remote-user': 'jane' } }), 'jane');
   t.equal(await whoAmI(withChain(proxy)), 401, "a front proxy's certificate is not a user's");

@@ -2,6 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { formatTime } from '@naru/api';
 import { settle, testEnvironment } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
@@ -159,7 +160,7 @@ await t.test('an eviction that a disruption budget refuses names the cause', asy
   }
 });
 
-await t.test('an eviction that needs no budget is refused if the pod becomes ready meanwhile', async (t) => {
+await t.test('an eviction that needs no budget is refused if the pod becomes ready meanwhile', slow, async (t) => {
   const pods = '/api/v1/namespaces/default/pods';
   const type = 'application/merge-patch+json';
   const budget = '/apis/policy/v1/namespaces/default/poddisruptionbudgets/guarded';

@@ -1,6 +1,7 @@
 // `npm pack` runs the generator and the bundler on the user's Node, before any bundle exists.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { build, stop, transform } from 'esbuild';
 
@@ -15,7 +16,7 @@ async function needsLowering(file: string): Promise<boolean> {
   return (await codeFor('node22.19')) !== (await codeFor('esnext'));
 }
 
-await t.test('the sources that build the package have only syntax that Node 22 can parse', async (t) => {
+await t.test('the sources that build the package have only syntax that Node 22 can parse', slow, async (t) => {
   t.teardown(stop);
   const { metafile } = await build({
     absWorkingDir: root,

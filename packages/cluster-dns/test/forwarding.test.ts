@@ -3,6 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import packet from 'dns-packet';
 import { Registry } from 'prom-client';
+import { slow } from '@naru/testkit/scale';
 import t, { containing } from '@naru/testkit/tap';
 import { parseFlags, silentLogger, systemClock, type Clock, type HostPort } from '@naru/component';
 import { testEnvironment, VirtualClock } from '@naru/testkit';
@@ -185,7 +186,7 @@ await t.test("a cached response has no other client's cookie, rotates its addres
   t.same([small.flag_tc, small.answers, upstream.queries], [true, [], 1]);
 });
 
-await t.test('a full cache evicts the least recently used response', (t) => {
+await t.test('a full cache evicts the least recently used response', slow, (t) => {
   const cache = new UpstreamCache({ clock: new VirtualClock(), ttlMax: 30 });
   const queryOf = (i: number): Query => readQuery(newQuery(`${i}.test`)) as Query;
   for (let i = 0; i <= RESPONSES_MAX; i++) {

@@ -2,6 +2,7 @@
 import { endpointSlices, leases, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { start } from '../src/server.ts';
 
@@ -42,7 +43,7 @@ async function endpointsOf(client: RestClient): Promise<string> {
     .join(' ');
 }
 
-await t.test('kube-dns has the address of every live server', async (t) => {
+await t.test('kube-dns has the address of every live server', slow, async (t) => {
   await using api = new FakeApiServer();
   await using client = new RestClient(api.access);
   const labels = {

@@ -138,7 +138,7 @@ await t.test('YAML that exceeds a limit is rejected after a bounded number of st
   t.end();
 });
 
-await t.test('values at the maximum depth are read and written, with anchors at any depth', (t) => {
+await t.test('values at the maximum depth are read and written, with anchors at any depth', slow, (t) => {
   const nest = (depth: number, inner: unknown): unknown =>
     Array.from({ length: depth }).reduce((value, _, i) => (i % 3 === 0 ? [1, value] : { a: value, b: 1 }), inner);
   const json = JSON.stringify(nest(DEPTH_MAX, 'no'));

@@ -1,5 +1,6 @@
 import { createServer, connect as connectTcp, type AddressInfo, type Socket } from 'node:net';
 import { connect, constants } from 'node:http2';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { eventually, SeededRandom } from '@naru/testkit';
 import { HpackDecoder, HpackError } from '../src/http2/hpack-decoder.ts';
@@ -119,7 +120,7 @@ await t.test('HPACK decodes the examples of RFC 7541, appendix C, with a shared 
   t.throws(() => decode('be'), HpackError);
 });
 
-await t.test('invalid HPACK throws only HpackError', async (t) => {
+await t.test('invalid HPACK throws only HpackError', slow, async (t) => {
   const wrong = {
     'index 0': '80',
     'no entry': 'ff20',
@@ -222,7 +223,7 @@ await t.test('streams beyond the limit are refused, and a closing connection wai
   t.equal(await client.goaway(), errorCodes.NO_ERROR);
 });
 
-await t.test('a protocol violation gets GOAWAY with its error code, and closes the streams', async (t) => {
+await t.test('a protocol violation gets GOAWAY with its error code, and closes the streams', slow, async (t) => {
   const { DATA, HEADERS, CONTINUATION, SETTINGS, PING, WINDOW_UPDATE, PUSH_PROMISE, RST_STREAM } = frameTypes;
   const none = Buffer.alloc(0);
   const cases: readonly [string, keyof typeof errorCodes, (client: RawClient) => void][] = [

@@ -229,7 +229,7 @@ await t.test('uploads that are not read do not starve one that is', async (t) =>
   t.equal(received, 1 << 20);
 });
 
-await t.test('a large response passes through the socket in parts of the backlog size', async (t) => {
+await t.test('a large response passes through the socket in parts of the backlog size', slow, async (t) => {
   const { client, accepted, nextRequest } = await newConnection(t, { socketBacklogBytes: 64 << 10 });
   const frames = framesOf(client);
   const window = numbersFrame(frameTypes.WINDOW_UPDATE, 0, 2 ** 30);

@@ -6,6 +6,7 @@ import { createSecureServer } from 'node:http2';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { eventually, selfSignedCertificate } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { request } from 'undici';
 import { lenientAgent } from '../src/http/lenient-agent.ts';
@@ -39,7 +40,7 @@ for (const [name, response, connections] of [
     await dispatcher.destroy();
   });
 
-await t.test('a large body is sent whole, and received with backpressure', async (t) => {
+await t.test('a large body is sent whole, and received with backpressure', slow, async (t) => {
   const body = 'a'.repeat(32 << 20);
   let isSent = false;
   await using server = createHttpServer((received, response) => {

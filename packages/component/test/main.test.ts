@@ -65,7 +65,7 @@ await t.test('--help exits 0, a bad flag exits 2 with its name and no stack', sl
   t.equal(bad.output, 'sleeper: unknown flag: --prot\n');
 });
 
-await t.test('a failing component exits with status 1, and logs the error once', async (t) => {
+await t.test('a failing component exits with status 1, and logs the error once', slow, async (t) => {
   const run = start('--fail');
   t.equal(await run.exit, 1);
   t.equal(run.output.split('broken on purpose').length - 1 > 0, true);

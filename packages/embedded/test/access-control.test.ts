@@ -1,9 +1,10 @@
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { core, startYamlCluster } from './yaml-cluster.ts';
 
 const { connect, send, get, bindRole } = await startYamlCluster(t);
 
-await t.test('the role view covers both groups of Events', async (t) => {
+await t.test('the role view covers both groups of Events', slow, async (t) => {
   await bindRole('viewer', 'view');
   await t.resolves(get('/apis/events.k8s.io/v1/events', await connect('viewer')));
 });

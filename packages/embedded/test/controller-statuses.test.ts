@@ -1,9 +1,10 @@
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { container, core, startYamlCluster } from './yaml-cluster.ts';
 
 const { send, get, conditionOf, createPod } = await startYamlCluster(t);
 
-await t.test('a bound claim reports whether a pod uses it', async (t) => {
+await t.test('a bound claim reports whether a pod uses it', slow, async (t) => {
   const claim = `${core}/persistentvolumeclaims/data`;
   await send(
     'POST',

@@ -3,6 +3,7 @@ import type { RequestListener, ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { acceptStream, http } from '@naru/component';
 import { StreamDispatcher } from '@naru/component/stream-dispatcher';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 import { InProcessNetwork } from '../src/in-process-network.ts';
 
@@ -22,7 +23,7 @@ function serve(t: Test, listener: RequestListener, connectionsMax?: number) {
 const echo: RequestListener = (request, response) => void text(request).then((body) => response.end(body));
 const get = { method: 'GET', path: '/' } as const;
 
-await t.test('requests share a bounded pool, and any method may have a body of any size', async (t) => {
+await t.test('requests share a bounded pool, and any method may have a body of any size', slow, async (t) => {
   const { dispatcher, counts } = serve(t, echo, 2);
   const bodies = Array.from({ length: 8 }, (_, i) => 'é'.repeat(i * 200_000));
   const echoed = bodies.map(

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 import { BATCH_BYTES_MAX, BATCH_PATH, BATCH_TXNS_MAX, type TxnRequest, type TxnResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
@@ -84,7 +85,7 @@ await t.test('a batch is bounded in bytes, and a larger txn goes alone', async (
   t.same(writes(), [BATCH_PATH, BATCH_PATH, TXN_PATH]);
 });
 
-await t.test('large results arrive whole and in order', async (t) => {
+await t.test('large results arrive whole and in order', slow, async (t) => {
   const { send } = await connect(t);
   const keys = ['p', 'q', 'r', 's', 't'];
   await Promise.all(send(keys.map((key) => put(key, 1_000_000))));

@@ -131,7 +131,7 @@ await t.test('a paused operator gets no response or event, and its requests wait
   t.strictSame(await stored(), ['a', 'b']);
 });
 
-await t.test('429 comes with Retry-After', async (t) => {
+await t.test('429 comes with Retry-After', slow, async (t) => {
   const { operator, client } = await drive(t);
   await operator.inject({ type: 'refuse', code: 429 });
   await t.rejects(client.create(configMaps, configMap('a'), inDefault), {

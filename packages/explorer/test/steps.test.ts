@@ -5,6 +5,7 @@ import { loadKubeconfig, RestClient } from '@naru/client';
 import { messageOf } from '@naru/component/message-of';
 import { startCluster } from '@naru/naru';
 import { Discovery } from '@naru/testing-core/worker';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { loadSuite } from '../src/formats/load-suite.ts';
 import { stepsOf } from '../src/steps/model.ts';
@@ -119,7 +120,7 @@ await t.test('the cluster does not settle between a change and a step that begin
   ]);
 });
 
-await t.test('after a failure, catch, finally and the cleanups of the begun steps run in order', async (t) => {
+await t.test('after a failure, catch, finally and the cleanups of the begun steps run in order', slow, async (t) => {
   const note = (text: string): string => `{ script: { content: 'echo ${text} >> log' } }`;
   const dir = t.testdir(
     chainsaw(`
@@ -146,7 +147,7 @@ catch: the script "exit 2" exited with status 2`,
   t.equal(readFileSync(join(dir, 'log'), 'utf8'), 'try1\nfinally1\ncatch2\nfinally2\ncleanup2\ncleanup1\n');
 });
 
-await t.test('an operation fails with its reason', async (t) => {
+await t.test('an operation fails with its reason', slow, async (t) => {
   await cluster.apply(map('there', 'data: { size: "1" }'));
   const refused = 'expect: [{ check: { ($error != null): true } }]';
   const cases = [

@@ -5,6 +5,7 @@ import { createSecureServer, createServer as createH2cServer } from 'node:http2'
 import { createServer as createTlsServer } from 'node:https';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { settle } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t, { containing } from '@naru/testkit/tap';
 import { compilePattern } from '../src/plan/model/path-pattern.ts';
 import { IngressFixture, nginx, rule, type RequestOptions } from './ingress-fixture.ts';
@@ -63,7 +64,7 @@ await t.test('use-regex tries the longest path first, and a path that is not RE2
   t.match(await fixture.warning('regex', 'InvalidPath'), containing('"/(?!u)" is not served'));
 });
 
-await t.test('the work of regular expressions is bounded', async (t) => {
+await t.test('the work of regular expressions is bounded', slow, async (t) => {
   await expose('costly', { 'use-regex': 'true' }, { '/a(.*a){300}b': 'v2', '/a[(]|/b[)]': 'v2', '/(.*)': 'v1' });
   const long = 'a'.repeat(12_000);
   t.equal((await fixture.get('costly', `/${long}`)).status, 414);
@@ -179,7 +180,7 @@ async function newSession(host: string, path = '/') {
   return { seen, setCookie, options: { headers: { cookie: `a=b; ${setCookie.split(';')[0]}` } } };
 }
 
-await t.test('an affinity cookie keeps a client on its pod', async (t) => {
+await t.test('an affinity cookie keeps a client on its pod', slow, async (t) => {
   await fixture.service('pods', 3);
   const cookie = { affinity: 'cookie', 'session-cookie-name': 'route', 'session-cookie-max-age': '60' };
   await expose('balanced', { ...cookie, 'session-cookie-samesite': 'Lax' }, { '/shop': 'pods' });
@@ -212,7 +213,7 @@ await t.test('an affinity cookie keeps a client on its pod', async (t) => {
   t.match(forged, { status: 200, headers: { 'set-cookie': [/; Secure;/u] } });
 });
 
-await t.test('a canary takes requests by header, then cookie, then weight', async (t) => {
+await t.test('a canary takes requests by header, then cookie, then weight', slow, async (t) => {
   const path = 'ImplementationSpecific /api/(.*)';
   const ask = async (host: string, headers: RequestOptions['headers'] = {}) =>
     (await fixture.get(host, '/api/x', { headers })).seen;

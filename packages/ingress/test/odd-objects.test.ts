@@ -3,7 +3,7 @@ import { endpointSlices, ingresses, services, type KubeObject, type Resource } f
 import { oddObjects } from '@naru/testkit';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
-import { propertyRuns, scaled, testSeed } from '@naru/testkit/scale';
+import { propertyRuns, scaled, slow, testSeed } from '@naru/testkit/scale';
 import { RouteTable } from '../src/plan/ingress/route-table.ts';
 import { endpointsOf } from '../src/plan/request/endpoints.ts';
 import { IngressFixture, rule } from './ingress-fixture.ts';
@@ -32,7 +32,7 @@ await t.test('odd objects yield only checked endpoints, and never reach the erro
   t.end();
 });
 
-await t.test('a healthy neighbour is served beside odd objects, whose requests all get an answer', async (t) => {
+await t.test('a healthy neighbour is served beside odd objects, whose requests all get an answer', slow, async (t) => {
   // Names resolve to nothing, and every well-formed endpoint is this test's backend.
   const externalNames = { allowedCidrs: [], resolve: async () => await Promise.resolve([]) };
   await using fixture = await IngressFixture.start({ externalNames });

@@ -164,7 +164,7 @@ await t.test('a connection that an invalid frame has ended is replaced', slow, a
   await t.resolves(checkNeighbor());
 });
 
-await t.test('any frames of an HTTP/2 backend harm only their request', async (t) => {
+await t.test('any frames of an HTTP/2 backend harm only their request', slow, async (t) => {
   let current: Buffer = Buffer.alloc(0);
   const backend = createServer((socket) => {
     socket.write(settings);

@@ -9,6 +9,7 @@ import type { TLSSocket } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { eventually, RawHttp2Client } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t, { containing } from '@naru/testkit/tap';
 import { accept, cannedBackend, http2Request, Peer, TestProxy, toBytes } from './proxy-fixture.ts';
 
@@ -300,7 +301,7 @@ await t.test('a response that comes before the end of a large upload is delivere
   t.match(await http2Request(session, headers, 'x'.repeat(4 << 20)), { status: 413, code: 0 });
 });
 
-await t.test('large bodies pass intact between all protocols', async (t) => {
+await t.test('large bodies pass intact between all protocols', slow, async (t) => {
   const body = Array.from({ length: 400_000 }, (_, i) => i).join(',');
   const hosts = [
     await proxy.serve(createServer((request, response) => request.pipe(response))),

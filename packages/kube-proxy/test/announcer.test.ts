@@ -1,5 +1,6 @@
 // Several announcers on one API server and a virtual clock. Their hosts are simulated, including the lifetimes of addresses.
 import assert from 'node:assert/strict';
+import { slow } from '@naru/testkit/scale';
 import t, { containing } from '@naru/testkit/tap';
 import {
   endpointSlices,
@@ -202,6 +203,7 @@ async function startPair(options: AnnounceOptions = {}): Promise<readonly [Lan, 
 
 await t.test(
   'if nodes start together, one announces, with one write per period for any number of Services',
+  slow,
   async (t) => {
     await using lan = await Lan.start('a', 'b', 'c');
     for (let i = 100; i < 200; i++) await lan.addService(`web-${i}`, `192.0.2.${i}`);

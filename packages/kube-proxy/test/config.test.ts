@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { componentMain } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { parseConfig, readConfig } from '../src/config.ts';
 
@@ -86,7 +87,7 @@ await t.test('unimplemented fields are reported, and unknown or invalid ones are
   t.end();
 });
 
-await t.test('--config overrides the corresponding flags', (t) => {
+await t.test('--config overrides the corresponding flags', slow, (t) => {
   const main = componentMain('kube-proxy');
   const config = join(t.testdir({ 'config.yaml': `${head}bindAddress: nowhere\n` }), 'config.yaml');
   const args = [main, `--config=${config}`, '--master=http://127.0.0.1:1', '--bind-address=127.0.0.1'];

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { componentMain } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { parseNodePortAddresses, selectNodePortAddresses } from '../src/node-addresses.ts';
 
@@ -18,7 +19,7 @@ await t.test("NodePort addresses are the node's own, or the machine's addresses 
   t.end();
 });
 
-await t.test('a bad flag exits with 2 and is named', (t) => {
+await t.test('a bad flag exits with 2 and is named', slow, (t) => {
   const main = componentMain('kube-proxy');
   const cases: readonly [string[], RegExp][] = [
     [[], /required flag: --kubeconfig/u],

@@ -9,7 +9,7 @@ import { RestClient } from '@naru/client';
 import { FakeApiServer, freePort, freePorts, settle, testEnvironment } from '@naru/testkit';
 import fc from 'fast-check';
 import t, { type Test } from '@naru/testkit/tap';
-import { propertyRuns } from '@naru/testkit/scale';
+import { propertyRuns, slow } from '@naru/testkit/scale';
 import { start, type ProxyOptions } from '../src/server.ts';
 import { newService, newSlice } from './fixtures.ts';
 import { oddService, type OddService } from './odd-services.ts';
@@ -171,7 +171,7 @@ function onLoopback(odd: OddService): OddService {
   return moved;
 }
 
-await t.test('whatever Services and EndpointSlices are stored, a neighbour is served', async (t) => {
+await t.test('whatever Services and EndpointSlices are stored, a neighbour is served', slow, async (t) => {
   const cluster = await startCluster(t);
   const backend = { address: nodeIP, port: await serve(t, 'odd') };
   const healthy = await serve(t, 'healthy');

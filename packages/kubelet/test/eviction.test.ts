@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import type { Pod, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
@@ -228,49 +229,53 @@ await t.test('on a shared disk, only large pods are evicted, and the reserve is 
   t.same(steps, ['evict crashed', 'release', 'create']);
 });
 
-await t.test('when inodes run out, the pods that use the most are evicted, and small ones are spared', async (t) => {
-  const filesOf = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, i) => [i, '']));
-  const dir = t.testdir({ small: filesOf(1), volume: filesOf(30), layer: {}, crashed: {} });
-  const active = new Set(['small', 'layer', 'volume', 'crashed']);
-  const evicted: string[] = [];
-  const layer = usage('layer', 0);
-  const clock = new VirtualClock();
-  const manager = new EvictionManager({
-    policy: {
-      thresholds: parseThresholds(['nodefs.inodesFree<5%']),
-      transitionMs: 0,
-      maxPodGraceSeconds: 0,
-      sparesSmallPods: true,
-    },
-    observe: async () => ({ 'nodefs.inodesFree': { available: 0, capacity: 2000 } }),
-    pods: () =>
-      Array.from(active, (name) => ({
-        pod: { ...pod(name), spec: { containers: [{ name: 'c' }], volumes: [{ name, emptyDir: {} }] } },
-        get isActive() {
-          return active.has(name);
-        },
-        evict: () => active.delete(name) && evicted.push(name),
-      })),
-    usage: async () => ({
-      node: { name: 'n', startedAt: 0, timestamp: 0, cpuSeconds: 0, workingSetBytes: 0, availableBytes: 0 },
-      pods: [{ ...layer, containers: layer.containers.map((each) => ({ ...each, writableLayerInodes: 20 })) }],
-    }),
-    storage: async (pod, used, unit) => {
-      const access = new VolumeAccess({ rootDir: dir, clock });
-      return await readStorageUsage(pod, used, { access, emptyDir: (name) => join(dir, name), logs: dir }, unit);
-    },
-    exitedUsage: async ({ metadata }, unit) => (metadata.name === 'crashed' && unit === 'inodes' ? 40 : 0),
-    reclaimDisk: async () => {},
-    warn: () => {},
-    onPressure: () => {},
-    clock,
-    logger: silentLogger(),
-    signal: new AbortController().signal,
-  });
-  for (let i = 0; i < 4; i++) await manager.synchronize();
-  t.same(evicted, ['crashed', 'volume', 'layer']);
-  t.equal(manager.pressure.disk, true);
-});
+await t.test(
+  'when inodes run out, the pods that use the most are evicted, and small ones are spared',
+  slow,
+  async (t) => {
+    const filesOf = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, i) => [i, '']));
+    const dir = t.testdir({ small: filesOf(1), volume: filesOf(30), layer: {}, crashed: {} });
+    const active = new Set(['small', 'layer', 'volume', 'crashed']);
+    const evicted: string[] = [];
+    const layer = usage('layer', 0);
+    const clock = new VirtualClock();
+    const manager = new EvictionManager({
+      policy: {
+        thresholds: parseThresholds(['nodefs.inodesFree<5%']),
+        transitionMs: 0,
+        maxPodGraceSeconds: 0,
+        sparesSmallPods: true,
+      },
+      observe: async () => ({ 'nodefs.inodesFree': { available: 0, capacity: 2000 } }),
+      pods: () =>
+        Array.from(active, (name) => ({
+          pod: { ...pod(name), spec: { containers: [{ name: 'c' }], volumes: [{ name, emptyDir: {} }] } },
+          get isActive() {
+            return active.has(name);
+          },
+          evict: () => active.delete(name) && evicted.push(name),
+        })),
+      usage: async () => ({
+        node: { name: 'n', startedAt: 0, timestamp: 0, cpuSeconds: 0, workingSetBytes: 0, availableBytes: 0 },
+        pods: [{ ...layer, containers: layer.containers.map((each) => ({ ...each, writableLayerInodes: 20 })) }],
+      }),
+      storage: async (pod, used, unit) => {
+        const access = new VolumeAccess({ rootDir: dir, clock });
+        return await readStorageUsage(pod, used, { access, emptyDir: (name) => join(dir, name), logs: dir }, unit);
+      },
+      exitedUsage: async ({ metadata }, unit) => (metadata.name === 'crashed' && unit === 'inodes' ? 40 : 0),
+      reclaimDisk: async () => {},
+      warn: () => {},
+      onPressure: () => {},
+      clock,
+      logger: silentLogger(),
+      signal: new AbortController().signal,
+    });
+    for (let i = 0; i < 4; i++) await manager.synchronize();
+    t.same(evicted, ['crashed', 'volume', 'layer']);
+    t.equal(manager.pressure.disk, true);
+  },
+);
 
 /** Bytes that take their full size on a file system with compression. */
 const incompressible = (outputLength: number): Buffer => createHash('shake128', { outputLength }).digest();

@@ -36,7 +36,7 @@ await t.test('the first call after a restart of the server succeeds', async (t) 
   }
 });
 
-await t.test("a server's status is distinguished from a deadline, an abort and a lost connection", async (t) => {
+await t.test("a server's status is distinguished from a deadline, an abort and a lost connection", slow, async (t) => {
   let answer: () => Promise<object> | AsyncIterable<object> = never;
   const server = await GrpcServer.listen(path, service, { GetInfo: async () => await answer() });
   using client = newClient();

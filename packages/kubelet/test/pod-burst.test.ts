@@ -1,4 +1,5 @@
 // Many pods that start or end at once.
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { TestNode } from './support/test-node.ts';
 
@@ -22,7 +23,7 @@ function slowDown(node: TestNode, ...methods: readonly `${'run' | 'stop' | 'remo
   return calls;
 }
 
-await t.test('a node creates and removes at most eight sandboxes at once', async (t) => {
+await t.test('a node creates and removes at most eight sandboxes at once', slow, async (t) => {
   await using node = new TestNode();
   const creations = slowDown(node, 'runPodSandbox');
   const teardowns = slowDown(node, 'stopPodSandbox', 'removePodSandbox');

@@ -12,6 +12,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { readProcessStat } from '@naru/node/processes';
 import type { ContainerConfig, ContainerEvent } from '../src/runtime-service.ts';
@@ -96,7 +97,7 @@ await t.test(
   },
 );
 
-await t.test('stopping signals the main process, waits, and kills the remaining processes', async (t) => {
+await t.test('stopping signals the main process, waits, and kills the remaining processes', slow, async (t) => {
   const { runtime } = await openRuntime('stop');
   const polite = await startContainer(
     runtime,
@@ -128,42 +129,46 @@ await t.test('stopping signals the main process, waits, and kills the remaining 
   await runtime[Symbol.asyncDispose]();
 });
 
-await t.test('the log is rotated by renaming and reopening; long lines are split into partial entries', async (t) => {
-  const { runtime } = await openRuntime('rotate');
-  const script = `node -e '
+await t.test(
+  'the log is rotated by renaming and reopening; long lines are split into partial entries',
+  slow,
+  async (t) => {
+    const { runtime } = await openRuntime('rotate');
+    const script = `node -e '
     process.on("SIGTERM", () => { console.log("after"); process.exit(0); });
     process.stdout.write("x".repeat(40000) + "\\n");
     for (let i = 0; i < 20000; i++) console.log("line " + i);
     process.stdin.resume(); setInterval(() => {}, 1000)'`;
-  const config = containerConfig(script, {
-    command: ['sh', '-c', `exec ${script}`],
-    envs: [{ key: 'PATH', value: process.env['PATH'] ?? PATH }],
-  });
-  const { id } = await startContainer(runtime, config, 'rotate');
-  const { logPath } = await runtime.containerStatus(id);
-  await eventually(() => existsSync(logPath) && readFileSync(logPath, 'latin1').includes('line 19999'));
-  renameSync(logPath, `${logPath}.1`);
-  await runtime.reopenContainerLog(id);
-  await runtime.stopContainer(id, { timeoutSeconds: 60 });
-  await eventually(() => logLines(logPath).includes('stdout F after'));
-  const first = logLines(`${logPath}.1`);
-  t.same(
-    first.slice(0, 3).map((line) => [line.slice(0, 8), line.length - 9]),
-    [
-      ['stdout P', 16384],
-      ['stdout P', 16384],
-      ['stdout F', 7232],
-    ],
-  );
-  t.same(
-    first.slice(3),
-    Array.from({ length: 20000 }, (_, i) => `stdout F line ${i}`),
-  );
-  t.same(logLines(logPath), ['stdout F after']);
-  const spooled = readdirSync(join(dir, 'rotate', 'containers', id)).filter((name) => name.startsWith('stdout'));
-  t.ok(spooled.length <= 2, 'segments that were moved are gone');
-  await runtime[Symbol.asyncDispose]();
-});
+    const config = containerConfig(script, {
+      command: ['sh', '-c', `exec ${script}`],
+      envs: [{ key: 'PATH', value: process.env['PATH'] ?? PATH }],
+    });
+    const { id } = await startContainer(runtime, config, 'rotate');
+    const { logPath } = await runtime.containerStatus(id);
+    await eventually(() => existsSync(logPath) && readFileSync(logPath, 'latin1').includes('line 19999'));
+    renameSync(logPath, `${logPath}.1`);
+    await runtime.reopenContainerLog(id);
+    await runtime.stopContainer(id, { timeoutSeconds: 60 });
+    await eventually(() => logLines(logPath).includes('stdout F after'));
+    const first = logLines(`${logPath}.1`);
+    t.same(
+      first.slice(0, 3).map((line) => [line.slice(0, 8), line.length - 9]),
+      [
+        ['stdout P', 16384],
+        ['stdout P', 16384],
+        ['stdout F', 7232],
+      ],
+    );
+    t.same(
+      first.slice(3),
+      Array.from({ length: 20000 }, (_, i) => `stdout F line ${i}`),
+    );
+    t.same(logLines(logPath), ['stdout F after']);
+    const spooled = readdirSync(join(dir, 'rotate', 'containers', id)).filter((name) => name.startsWith('stdout'));
+    t.ok(spooled.length <= 2, 'segments that were moved are gone');
+    await runtime[Symbol.asyncDispose]();
+  },
+);
 
 await t.test('a missing program and an image without a command fail to start with a clear message', async (t) => {
   const { runtime } = await openRuntime('fail');

@@ -12,6 +12,7 @@ import { deflateSync } from 'node:zlib';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually, VirtualClock } from '@naru/testkit';
 import { fastify } from 'fastify';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { WebSocket } from 'ws';
 import { LoopbackNetwork } from '../src/runtime/process/loopback-network.ts';
@@ -486,7 +487,7 @@ await t.test('SPDY: the dictionary is that of draft 3', (t) => {
   t.end();
 });
 
-await t.test('port-forward reassembles frames of any size, and reports a refused connection', async (t) => {
+await t.test('port-forward reassembles frames of any size, and reports a refused connection', slow, async (t) => {
   const { ip = '' } = (await runtime.listPodSandbox())[0] ?? {};
   const server = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
   server.listen(0, ip);

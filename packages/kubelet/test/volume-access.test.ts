@@ -1,6 +1,7 @@
 import { mkdtempSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { removeTree } from '@naru/node';
 import { VirtualClock } from '@naru/testkit';
@@ -68,7 +69,7 @@ await t.test('a burst runs four commands at once, and stuck ones lose their slot
 });
 
 // /proc is an external file system that every machine has, and /proc/self names the process that reads it.
-await t.test('calls on external file systems share one helper process, which exits when idle', async (t) => {
+await t.test('calls on external file systems share one helper process, which exits when idle', slow, async (t) => {
   const clock = new VirtualClock();
   using access = new VolumeAccess({ rootDir, clock });
   const [volume, loop] = [join(rootDir, 'link'), join(rootDir, 'loop')];

@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { parseFlags, UsageError } from '@naru/component';
 import { componentMain } from '@naru/testkit';
@@ -79,7 +80,7 @@ await t.test('unsupported etcd flags are refused by name', async (t) => {
   );
 });
 
-await t.test('an unwritable data directory is reported in one line', (t) => {
+await t.test('an unwritable data directory is reported in one line', slow, (t) => {
   const main = componentMain('kv-raft');
   const ports = ['--listen-client-urls=http://127.0.0.1:0', '--listen-peer-urls=http://127.0.0.1:0'];
   const run = spawnSync(process.execPath, [main, '--data-dir=/dev/null/data', ...ports], { encoding: 'utf8' });

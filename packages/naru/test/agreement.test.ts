@@ -1,6 +1,7 @@
 // The decision whether a control-plane machine serves, as a table. test/high-availability/agreement.test.ts runs it on machines.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import type { EncryptionKeys } from '@naru/embedded/stored-data';
 import { describeCluster } from '../src/machine/describe-machine.ts';
@@ -226,7 +227,7 @@ const optionsIn = (dataDir: string, more: Partial<SavedOptions>): SavedOptions =
   ...more,
 });
 
-await t.test('fingerprints depend on values and file contents, and on nothing that is per machine', async (t) => {
+await t.test('fingerprints depend on values and file contents, and on nothing that is per machine', slow, async (t) => {
   const dataDir = t.testdir({ 'a.csv': 'secret-token,u,1', 'copy.csv': 'secret-token,u,1\n', 'b.csv': 'other,u,1' });
   await ensureClusterPki(pkiOptions(describeCluster(optionsIn(dataDir, {}))));
   const of = async (file: string, tlsSans: string, ...more: readonly string[]) => {

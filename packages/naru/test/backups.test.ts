@@ -148,7 +148,7 @@ await t.test(
   },
 );
 
-await t.test("another cluster's keys are replaced only on request, and then all of them", async (t) => {
+await t.test("another cluster's keys are replaced only on request, and then all of them", slow, async (t) => {
   const dataDir = await createCluster('other', {});
   const before = contentOf(dataDir);
   await t.rejects(run('restore', dataDir, full), /belongs to another cluster.*--replace-keys/su);

@@ -159,7 +159,7 @@ await t.test("--tls-san adds names to an existing cluster's API server certifica
   t.equal((await issue(names)).serialNumber, certificate.serialNumber, 'and it is issued only once');
 });
 
-await t.test('replacing a CA, directly or through a bundle, reissues its certificates', async (t) => {
+await t.test('replacing a CA, directly or through a bundle, reissues its certificates', slow, async (t) => {
   const dir = t.testdir();
   const pki = pkiIn(dir);
   const read = async (name: string): Promise<string> => await readFile(join(dir, 'pki', name), 'utf8');

@@ -44,7 +44,7 @@ await t.test('each missing requirement has its remedy', async (t) => {
   t.equal(await missing(`echo '{"OSType":"linux","SecurityOptions":null}'`), '');
 });
 
-await t.test('Podman and remote engines are refused', async (t) => {
+await t.test('Podman and remote engines are refused', slow, async (t) => {
   const engine = async (answers: Readonly<Record<string, string>>) => {
     const cases = Object.entries({ info: '{"OSType":"linux"}', ...answers }).map(
       ([name, text]) => `${name}) echo '${text}';;`,

@@ -59,6 +59,7 @@ unknown: 12345678901234567890
 
 await t.test(
   'each cluster has unique names beside the common ones, also in the file of an earlier release',
+  slow,
   async (t) => {
     const home = t.testdir();
     const [a, b] = [await clusterIn(home, 'a'), await clusterIn(home, 'b')];
@@ -89,7 +90,7 @@ await t.test(
   },
 );
 
-await t.test("merge and reset keep the user's entries, comments, mode and symbolic link", async (t) => {
+await t.test("merge and reset keep the user's entries, comments, mode and symbolic link", slow, async (t) => {
   const home = t.testdir({ dotfile: USERS_FILE, '.kube': {} });
   const config = join(home, '.kube', 'config');
   symlinkSync('../dotfile', config);
@@ -112,7 +113,7 @@ await t.test("merge and reset keep the user's entries, comments, mode and symbol
   t.equal(statSync(config).mode & 0o777, 0o640);
 });
 
-await t.test("merge follows kubectl's rules for a KUBECONFIG list, and updates the credentials", async (t) => {
+await t.test("merge follows kubectl's rules for a KUBECONFIG list, and updates the credentials", slow, async (t) => {
   const home = t.testdir({ first: '{"clusters": null}' });
   const [first, last] = [join(home, 'first'), join(home, 'new', 'last')];
   const { naru, name, admin } = await clusterIn(home, 'a');

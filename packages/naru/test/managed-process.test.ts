@@ -1,5 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
@@ -58,7 +59,7 @@ await t.test('a process that ignores SIGTERM is killed after its grace period, e
   t.match(managedProcess.status(), { state: 'stopped', exit: 'SIGKILL' });
 });
 
-await t.test('a replacement overlaps with the old process, and a stop ends both', async (t) => {
+await t.test('a replacement overlaps with the old process, and a stop ends both', slow, async (t) => {
   const dir = t.testdir();
   const say = (what: string): string => `console.log(process.pid, '${what}', Date.now())`;
   const program = `process.on('SIGTERM', () => { ${say('ends')}; process.exit(0); }); ${say('up')}; setInterval(() => {}, 1000)`;

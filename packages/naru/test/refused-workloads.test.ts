@@ -1,3 +1,4 @@
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster } from '@naru/naru';
@@ -21,7 +22,7 @@ const replicated = (kind: string, name: string, spec: object, replicas = 2): obj
     template: { metadata: { labels: { name } }, spec },
   });
 
-await t.test('each workload with a refused command is listed once, also if it has no pods', async (t) => {
+await t.test('each workload with a refused command is listed once, also if it has no pods', slow, async (t) => {
   await using cluster = await startCluster();
   const template = { spec: { ...podSpec('alpine'), restartPolicy: 'Never' } };
   const hooked = podSpec('naru.dev/hello:1', { lifecycle: { preStop: { exec: { command: ['true'] } } } });

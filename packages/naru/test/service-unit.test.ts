@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 import { unprivileged } from '@naru/testkit';
 import { notifyReady } from '../src/host/systemd/notify.ts';
@@ -80,7 +81,7 @@ await t.test('install writes what print shows, and never restarts an active unit
   t.equal(calls(), 'enable');
 });
 
-await t.test('each data directory has its own unit, whichever path names it', async (t) => {
+await t.test('each data directory has its own unit, whichever path names it', slow, async (t) => {
   const { service, read, write, exists, unitOf, home } = setUp(t);
   write('other/data/node.json', JSON.stringify(node));
   symlinkSync('data', join(home, 'link'));
@@ -122,20 +123,24 @@ await t.test("a system unit waits for the volumes' disk, and does not require it
   t.strictSame(text.match(/^.*mnt.*$/gmu), [`Wants=${units}`, `After=${units}`]);
 });
 
-await t.test('uninstall stops the unit first, keeps the data, and works after the directory is gone', async (t) => {
-  const { service, exists, unitOf, calls, home } = setUp(t);
-  await service('install');
-  calls();
-  await service('uninstall');
-  t.equal(calls(), 'stop, disable, daemon-reload, reset-failed');
-  t.ok(exists('data/cluster.json'));
-  t.match(await service('uninstall'), /^no unit is installed/u);
-  rmSync(join(home, 'stopped'));
-  await service('install');
-  rmSync(join(home, 'data'), { recursive: true });
-  await service('uninstall');
-  t.notOk(exists(unitOf('data')));
-});
+await t.test(
+  'uninstall stops the unit first, keeps the data, and works after the directory is gone',
+  slow,
+  async (t) => {
+    const { service, exists, unitOf, calls, home } = setUp(t);
+    await service('install');
+    calls();
+    await service('uninstall');
+    t.equal(calls(), 'stop, disable, daemon-reload, reset-failed');
+    t.ok(exists('data/cluster.json'));
+    t.match(await service('uninstall'), /^no unit is installed/u);
+    rmSync(join(home, 'stopped'));
+    await service('install');
+    rmSync(join(home, 'data'), { recursive: true });
+    await service('uninstall');
+    t.notOk(exists(unitOf('data')));
+  },
+);
 
 await t.test('down cancels the restart of a failed supervisor, and keeps the unit', async (t) => {
   const { service, run, exists, unitOf, calls } = setUp(t);

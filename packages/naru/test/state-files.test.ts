@@ -80,7 +80,7 @@ async function readCredentials(dataDir: string): Promise<void> {
   await earliestExpiry(pki, dataDir);
 }
 
-await t.test('a damaged or missing CA or signing key is an error that changes nothing', async (t) => {
+await t.test('a damaged or missing CA or signing key is an error that changes nothing', slow, async (t) => {
   const dataDir = newDir();
   await ensureClusterPki(pkiOf(dataDir));
   const whole = contentsOf(dataDir);
@@ -140,7 +140,7 @@ await t.test(
   },
 );
 
-await t.test('credentials that are read during a renewal are not reported as damaged', async (t) => {
+await t.test('credentials that are read during a renewal are not reported as damaged', slow, async (t) => {
   await readDuringRenewals(t, scaled(3));
 });
 

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 import { cachedLookup } from '@naru/component';
 import { TcpBalancer } from '../src/base/tcp-balancer.ts';
@@ -40,7 +41,7 @@ await t.test("unresolvable and refusing hosts are skipped, and a name's addresse
   t.strictSame(answers, ['127.0.0.2', '127.0.0.3', '127.0.0.2', '127.0.0.3']);
 });
 
-await t.test('a half-closed connection gets its whole response', async (t) => {
+await t.test('a half-closed connection gets its whole response', slow, async (t) => {
   const open = await start(t, ['pair'], (socket) => {
     const chunks: Buffer[] = [];
     socket.on('data', (chunk: Buffer) => chunks.push(chunk)).on('end', () => socket.end(Buffer.concat(chunks)));

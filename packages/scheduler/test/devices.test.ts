@@ -130,7 +130,7 @@ await t.test('a node that fits at once is found after difficult nodes have used 
   t.match(await cluster.outcome('p'), /^last d0 /u);
 });
 
-await t.test('a timeout is retried after the backoff, beginning with a node that has timed out', async (t) => {
+await t.test('a timeout is retried after the backoff, beginning with a node that has timed out', slow, async (t) => {
   await using cluster = new GpuCluster({ backoffMs: 1500 });
   cluster.random = () => 0.99;
   // The first device leaves room for only three more, so the search must backtrack.

@@ -35,7 +35,7 @@ function webhookConfiguration(port: number, ca: string, resources: readonly stri
   return { kind: 'ValidatingWebhookConfiguration', metadata: { name: 'check' }, webhooks: [webhook] };
 }
 
-await t.test('snapshots can be restored in any order, and controllers work afterwards', async (t) => {
+await t.test('snapshots can be restored in any order, and controllers work afterwards', slow, async (t) => {
   await fixture.create(workload('Deployment', 'web', { replicas: 2 }));
   const a = await fixture.checkpoint();
   await fixture.delete('Deployment', 'web');
@@ -122,7 +122,7 @@ await t.test('a restore recreates the deleted volume of a claim', slow, async (t
   t.strictSame(await restore(), []);
 });
 
-await t.test("a ServiceAccount's token and permissions follow the restore", async (t) => {
+await t.test("a ServiceAccount's token and permissions follow the restore", slow, async (t) => {
   await fixture.create({ kind: 'ServiceAccount', metadata: { name: 'robot' } });
   await fixture.create({
     kind: 'RoleBinding',

@@ -34,7 +34,7 @@ await t.test('a CronJob runs at each scheduled time, in order, and keeps its his
   t.equal(secondsOf((await list(cronJobs))[0]?.status?.lastScheduleTime), 24 * 3600);
 });
 
-await t.test('deadlines and TTLs pass at their exact time', async (t) => {
+await t.test('deadlines and TTLs pass at their exact time', slow, async (t) => {
   const { cluster, client, create, list, align } = await startTimed(t);
 
   await t.test('a Job fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinished', async (t) => {

@@ -1,6 +1,7 @@
 // When and how the kernel modes write their rules. Scripts stand in for nft and conntrack.
 import { endpointSlices, events, services, type Service } from '@naru/api';
 import { eventually } from '@naru/testkit';
+import { slow } from '@naru/testkit/scale';
 import t, { type Test } from '@naru/testkit/tap';
 import { newService, newSlice } from '../fixtures.ts';
 import { scriptedProxy } from './scripted-proxy.ts';
@@ -35,40 +36,44 @@ async function setUp(test: Test) {
 }
 
 for (const resource of ['services', 'endpointslices', 'nodes'])
-  await t.test(`no rule is written or removed until ${resource} are listed`, async (t) => {
-    const node = await setUp(t);
-    let refusals = 0;
-    let isDown = true;
-    node.api.reactor = ({ path }, response) => {
-      if (!isDown || !path.endsWith(`/${resource}`)) return false;
-      refusals++;
-      response.writeHead(503).end();
-      return true;
-    };
-    // The periodic sync fires several times between the refusals. With a period of 10 ms, a sync that takes 20 ms would fail /readyz.
-    const after = node.clock.after.bind(node.clock);
-    node.clock.after = (ms, fn) => after(ms === HOUR_MS ? 10 : ms, fn);
-    await node.start('--iptables-sync-period=1h');
-    await eventually(() => refusals >= 5);
-    node.clock.skip(3 * HOUR_MS);
-    t.same(
-      [
-        /kube-proxy|iptables/u.test((await node.read('rules')) + (await node.read('calls'))),
-        await node.status('/readyz'),
-        await node.status('/healthz'),
-      ],
-      [false, 500, 200],
-    );
-    isDown = false;
-    // The rules of other modes are looked up after the first write.
-    await eventually(async () => (await node.read('calls')).includes('iptables-save'));
-    t.match(
-      await node.read('rules'),
-      /^delete table ip kube-proxy$/mu,
-      'stale rules are removed even without any Service',
-    );
-    await t.resolves(eventually(async () => (await node.status('/readyz')) === 200));
-  });
+  await t.test(
+    `no rule is written or removed until ${resource} are listed`,
+    resource === 'services' ? {} : slow,
+    async (t) => {
+      const node = await setUp(t);
+      let refusals = 0;
+      let isDown = true;
+      node.api.reactor = ({ path }, response) => {
+        if (!isDown || !path.endsWith(`/${resource}`)) return false;
+        refusals++;
+        response.writeHead(503).end();
+        return true;
+      };
+      // The periodic sync fires several times between the refusals. With a period of 10 ms, a sync that takes 20 ms would fail /readyz.
+      const after = node.clock.after.bind(node.clock);
+      node.clock.after = (ms, fn) => after(ms === HOUR_MS ? 10 : ms, fn);
+      await node.start('--iptables-sync-period=1h');
+      await eventually(() => refusals >= 5);
+      node.clock.skip(3 * HOUR_MS);
+      t.same(
+        [
+          /kube-proxy|iptables/u.test((await node.read('rules')) + (await node.read('calls'))),
+          await node.status('/readyz'),
+          await node.status('/healthz'),
+        ],
+        [false, 500, 200],
+      );
+      isDown = false;
+      // The rules of other modes are looked up after the first write.
+      await eventually(async () => (await node.read('calls')).includes('iptables-save'));
+      t.match(
+        await node.read('rules'),
+        /^delete table ip kube-proxy$/mu,
+        'stale rules are removed even without any Service',
+      );
+      await t.resolves(eventually(async () => (await node.status('/readyz')) === 200));
+    },
+  );
 
 await t.test('failing syncs fail /readyz at once, and /healthz and /livez after two sync periods', async (t) => {
   const node = await setUp(t);
@@ -100,7 +105,7 @@ await t.test('a Service whose rules the kernel refuses is left out and reported'
   ]);
 });
 
-await t.test('the flows of 500 UDP ports are deleted in one batch, which delays no rule', async (t) => {
+await t.test('the flows of 500 UDP ports are deleted in one batch, which delays no rule', slow, async (t) => {
   const node = await setUp(t);
   const ports = Array.from({ length: 500 }, (_, i) => ({ name: `p${i}`, protocol: 'UDP', port: 10_000 + i }));
   const flow = (to: string, port: number, from: string, fromPort: number): string =>

@@ -87,26 +87,30 @@ function storeOf(count: number, valueBytes: number): MvccStore {
   return store;
 }
 
-await t.test('a database with any byte changed is read, or refused with a message about the snapshot', async (t) => {
-  const auth = new AuthStore();
-  auth.execute({ action: 'userAdd', name: 'u', passwordHash: '' });
-  auth.execute({ action: 'roleAdd', role: 'r' });
-  auth.execute({ action: 'roleGrantPermission', role: 'r', permission: { permission: 'WRITE', key: 'a', end: 'b' } });
-  const good = fileOf(await exportEtcd({ store: storeOf(12, 700), auth }, 100));
-  let refused = 0;
-  const place = fc.tuple(fc.nat(good.length / PAGE_BYTES - 1), fc.nat(110), fc.integer({ min: 1, max: 255 }));
-  const property = fc.asyncProperty(place, async ([page, offset, difference]) => {
-    const file = Buffer.from(good);
-    const at = page * PAGE_BYTES + offset;
-    file[at] = (file[at] ?? 0) ^ difference;
-    await importEtcd(sourceOf(file), { keepHistory: true }).catch((error: Error) => {
-      assert.match(error.message, /etcd snapshot/u);
-      refused++;
+await t.test(
+  'a database with any byte changed is read, or refused with a message about the snapshot',
+  slow,
+  async (t) => {
+    const auth = new AuthStore();
+    auth.execute({ action: 'userAdd', name: 'u', passwordHash: '' });
+    auth.execute({ action: 'roleAdd', role: 'r' });
+    auth.execute({ action: 'roleGrantPermission', role: 'r', permission: { permission: 'WRITE', key: 'a', end: 'b' } });
+    const good = fileOf(await exportEtcd({ store: storeOf(12, 700), auth }, 100));
+    let refused = 0;
+    const place = fc.tuple(fc.nat(good.length / PAGE_BYTES - 1), fc.nat(110), fc.integer({ min: 1, max: 255 }));
+    const property = fc.asyncProperty(place, async ([page, offset, difference]) => {
+      const file = Buffer.from(good);
+      const at = page * PAGE_BYTES + offset;
+      file[at] = (file[at] ?? 0) ^ difference;
+      await importEtcd(sourceOf(file), { keepHistory: true }).catch((error: Error) => {
+        assert.match(error.message, /etcd snapshot/u);
+        refused++;
+      });
     });
-  });
-  await fc.assert(property, propertyRuns(600));
-  t.ok(refused > scaled(50));
-});
+    await fc.assert(property, propertyRuns(600));
+    t.ok(refused > scaled(50));
+  },
+);
 
 await t.test('other databases, huge revisions and more data than memory are refused', slow, async (t) => {
   const load = async (buckets: BoltBuckets, heapBytes = 2 ** 30): Promise<unknown> =>

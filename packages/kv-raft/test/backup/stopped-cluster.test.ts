@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { appendFileSync, globSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { slow } from '@naru/testkit/scale';
 import t from '@naru/testkit/tap';
 import { backupCommand } from '../../src/backup-command.ts';
 import { readStoppedCluster } from '../../src/backup/stopped-cluster.ts';
@@ -58,15 +59,19 @@ function damage(file = '', at = 20): void {
   writeFileSync(file, readFileSync(file).fill('X', at, at + 8));
 }
 
-await t.test('a backup includes an entry beyond every commit index, whichever member lags or is lost', async (t) => {
-  for (const lagging of [0, 1, 2])
-    for (const lost of [0, 1, 2]) {
-      const logs = [0, 1, 2].map((i): Log => (i === lagging ? [] : [[2, put('acknowledged')]]));
-      const dataDirs = await membersWith(t.testdir({}), logs);
-      rmSync(dataDirs[lost] ?? '', { recursive: true });
-      t.same(await read(dataDirs), { keys: 'acknowledged', warnings: `skipped ${dataDirs[lost]}: it has no log` });
-    }
-});
+await t.test(
+  'a backup includes an entry beyond every commit index, whichever member lags or is lost',
+  slow,
+  async (t) => {
+    for (const lagging of [0, 1, 2])
+      for (const lost of [0, 1, 2]) {
+        const logs = [0, 1, 2].map((i): Log => (i === lagging ? [] : [[2, put('acknowledged')]]));
+        const dataDirs = await membersWith(t.testdir({}), logs);
+        rmSync(dataDirs[lost] ?? '', { recursive: true });
+        t.same(await read(dataDirs), { keys: 'acknowledged', warnings: `skipped ${dataDirs[lost]}: it has no log` });
+      }
+  },
+);
 
 await t.test("a later term outranks a deposed leader's longer log", async (t) => {
   const deposed = ['x', 'y', 'z'].map((key) => [2, put(key)] as const);

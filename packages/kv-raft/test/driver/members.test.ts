@@ -69,22 +69,26 @@ await t.test('three members on localhost', async (t) => {
   });
 });
 
-await t.test('a member that lags behind the compacted log receives a snapshot, and restarts from one', async (t) => {
-  await using cluster = await LocalCluster.start({ snapshotCount: 50 });
-  const leader = await cluster.leader();
-  const { member } = cluster.get(leader);
-  const away = ['m1', 'm2', 'm3'].find((name) => name !== leader) ?? '';
-  await cluster.stop(away);
-  const items = Array.from({ length: 300 }, (_, i) => `item ${i}`);
-  for (let at = 0; at < items.length; at += 20)
-    await Promise.all(items.slice(at, at + 20).map((item) => member.propose(Buffer.from(item), patiently())));
-  await cluster.open(away);
-  await cluster.allHave(items);
-  await cluster.stop(away);
-  await cluster.open(away);
-  await cluster.allHave(items);
-  t.ok(cluster.get(away).member.status().appliedIndex > 300);
-});
+await t.test(
+  'a member that lags behind the compacted log receives a snapshot, and restarts from one',
+  slow,
+  async (t) => {
+    await using cluster = await LocalCluster.start({ snapshotCount: 50 });
+    const leader = await cluster.leader();
+    const { member } = cluster.get(leader);
+    const away = ['m1', 'm2', 'm3'].find((name) => name !== leader) ?? '';
+    await cluster.stop(away);
+    const items = Array.from({ length: 300 }, (_, i) => `item ${i}`);
+    for (let at = 0; at < items.length; at += 20)
+      await Promise.all(items.slice(at, at + 20).map((item) => member.propose(Buffer.from(item), patiently())));
+    await cluster.open(away);
+    await cluster.allHave(items);
+    await cluster.stop(away);
+    await cluster.open(away);
+    await cluster.allHave(items);
+    t.ok(cluster.get(away).member.status().appliedIndex > 300);
+  },
+);
 
 await t.test('a few large entries also trigger a snapshot', slow, async (t) => {
   const directory = t.testdir();

@@ -1,7 +1,7 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
-import { propertyRuns, scaled } from '@naru/testkit/scale';
+import { propertyRuns, scaled, slow } from '@naru/testkit/scale';
 import { LeaseStore } from '../../src/lease/lease-store.ts';
 import { CommandEncoder, decodeProposal, type Command } from '../../src/state-machine/command.ts';
 import type { Operation, OperationResult, RangeOperation, Refusal } from '../../src/mvcc/operation.ts';
@@ -195,7 +195,7 @@ await t.test('a snapshot restores the whole store at any stage of a compaction',
   t.pass('no counterexample');
 });
 
-await t.test('a snapshot keeps its starting revision during concurrent writes', async (t) => {
+await t.test('a snapshot keeps its starting revision during concurrent writes', slow, async (t) => {
   const store = newStore();
   const put = (key: string, value: string): void => {
     store.put({ ...blankPut, key, value: Buffer.from(value) });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
-import { scaled, testSeed } from '@naru/testkit/scale';
+import { scaled, slow, testSeed } from '@naru/testkit/scale';
 import { encodeConfChange, type ConfChangeSingle } from '../../src/raft/conf-change.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { Cluster, voters, type Node } from './cluster.ts';
@@ -228,7 +228,7 @@ await t.test('no schedule of messages, timeouts, writes and crashes breaks a saf
   t.ok(applied > 20, `at most ${applied} entries applied in one run`);
 });
 
-await t.test('after any schedule, a healed network elects a leader and the members converge', async (t) => {
+await t.test('after any schedule, a healed network elects a leader and the members converge', slow, async (t) => {
   // A change of the configuration may leave too few that are alive to it; that is another property.
   const property = fc.property(actions({ withConf: false }), (schedule) => {
     const { cluster } = runSchedule(schedule);

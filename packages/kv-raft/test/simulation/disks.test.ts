@@ -64,7 +64,7 @@ class Store implements Disposable {
   }
 }
 
-await t.test('rewrites of twice the disk size succeed, with lasting values between them', async (t) => {
+await t.test('rewrites of twice the disk size succeed, with lasting values between them', slow, async (t) => {
   using store = await Store.start();
   for (let i = 0; i < 128; i++) {
     await store.put('changing');
