@@ -1,5 +1,5 @@
 /** naru's own version. A test checks that it equals the one in the root package.json. */
-export const naruVersion = '0.5.0';
+export const naruVersion = '0.6.0';
 
 /** The Kubernetes minor release whose API naru implements. */
 export const kubernetesRelease = { major: '1', minor: '37' } as const;
