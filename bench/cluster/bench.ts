@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { ProcessCluster } from '@naru/testkit';
+import { newestRelease } from '../../scripts/releases.ts';
 import type { Bench } from '../bench.ts';
 import { print } from '../machine.ts';
 import type { Row, Target } from '../row.ts';
@@ -29,21 +30,12 @@ type Measure = (cluster: ProcessCluster, effort: Effort) => Promise<readonly Row
 
 const below = (bound: number): Target => ({ kind: 'below', bound });
 
-/** Each with the release that its targets refer to. */
-const againstReleases: Readonly<
-  Record<string, { readonly release: string; readonly compare: (comparison: Comparison) => Promise<readonly Row[]> }>
-> = {
-  start: { release: '0.1.0-2', compare: compareStarts },
-  pods: { release: '0.1.0-2', compare: comparePods },
-  idle: {
-    release: '0.4.0',
-    compare: async (each) => await compareIdle(each, [], { cpu: 0.5, written: 0.5, memory: 0.9 }),
-  },
-  compact: {
-    release: '0.4.0',
-    compare: async (each) => await compareIdle(each, ['--compact', '--nodes=1'], { cpu: 1, written: 1, memory: 1 }),
-  },
-  failover: { release: '0.4.0', compare: compareFailovers },
+const againstCommit: Readonly<Record<string, (comparison: Comparison) => Promise<readonly Row[]>>> = {
+  start: compareStarts,
+  pods: comparePods,
+  idle: async (each) => await compareIdle(each, []),
+  compact: async (each) => await compareIdle(each, ['--compact', '--nodes=1']),
+  failover: compareFailovers,
 };
 
 /** In turn on one cluster as `naru up` makes it. */
@@ -75,7 +67,7 @@ const onHollowCluster = {
 } as const satisfies Readonly<Record<string, Measure>>;
 
 const names: readonly string[] = [
-  ...Object.keys(againstReleases),
+  ...Object.keys(againstCommit),
   ...Object.keys(onDefaultCluster),
   'secrets',
   ...Object.keys(onHollowCluster),
@@ -86,7 +78,7 @@ const usage = `usage: npm run bench -- cluster [--quick] [--only NAME[,NAME…]]
 Measures whole clusters started by naru up.
 NAME: ${names.join(', ')}
 --quick: fewer and shorter rounds, and a tenth of the pods.
---commit: the commit to compare with; default: 0.1.0-2 for start and pods, and 0.4.0 for idle, compact and failover.
+--commit: the commit to compare with; default: ${newestRelease.version}, the last release.
 `;
 
 /** How fast and how large a cluster of real processes is. */
@@ -95,7 +87,7 @@ export const clusterBench: Bench = {
   usage,
   sides: { ours: 'naru', theirs: 'other commit' },
   takesCommit: true,
-  async measure({ quick: isQuick, only, commit }, rows) {
+  async measure({ quick: isQuick, only, commit = newestRelease.version }, rows) {
     const effort = isQuick ? quick : full;
     const measure = async (cluster: ProcessCluster, [name, work]: readonly [string, Measure]): Promise<void> => {
       print(`measuring ${name}`);
@@ -103,10 +95,10 @@ export const clusterBench: Bench = {
     };
     const wanted = (measures: Readonly<Record<string, Measure>>): readonly (readonly [string, Measure])[] =>
       Object.entries(measures).filter(([name]) => only.includes(name));
-    for (const [name, { release, compare }] of Object.entries(againstReleases)) {
+    for (const [name, compare] of Object.entries(againstCommit)) {
       if (!only.includes(name)) continue;
       print(`measuring ${name}`);
-      rows.push(...(await compare({ root, commit: commit ?? release, portBase: PORT_BASE, ...effort })));
+      rows.push(...(await compare({ root, commit, portBase: PORT_BASE, ...effort })));
     }
     const onDefault = wanted(onDefaultCluster);
     if (onDefault.length > 0) {

@@ -3,10 +3,10 @@ import { ControlClient } from '../../packages/naru/src/supervisor/control/contro
 import { compareSides, none, type Side } from '../compare.ts';
 import { checkoutOf } from '../../scripts/earlier-commit.ts';
 import { median } from '../machine.ts';
-import type { Row } from '../row.ts';
+import type { Row, Target } from '../row.ts';
 import { measureFailover } from './failover.ts';
 import { deployHollowPods } from './hollow-pods.ts';
-import { idleFigures, measureIdle, type IdleFigure } from './idle.ts';
+import { idleFigures, measureIdle } from './idle.ts';
 
 /** Compares the working tree at `root` with `commit`. Only one cluster runs at a time. */
 export interface Comparison {
@@ -18,6 +18,8 @@ export interface Comparison {
   readonly idleSeconds: number;
   readonly kills: number;
 }
+
+const noWorse: Target = { kind: 'at most', ratio: 1 };
 
 export async function compareStarts({ root, commit, portBase, rounds }: Comparison): Promise<readonly Row[]> {
   // The first start issues certificates and fills the code cache, and is not measured.
@@ -37,8 +39,7 @@ export async function compareStarts({ root, commit, portBase, rounds }: Comparis
       work: `naru up, existing data directory, vs. ${commit}`,
       unit: 's',
       ...(figures['readySeconds'] ?? none),
-      must: { kind: 'at most', ratio: 0.7 },
-      aim: { kind: 'at most', ratio: 0.5 },
+      must: noWorse,
     },
   ];
 }
@@ -54,8 +55,7 @@ export async function comparePods({ root, commit, portBase, rounds, pods }: Comp
       work: `${pods.toLocaleString('en')} hollow pods Running, vs. ${commit}`,
       unit: 's',
       ...(figures['readySeconds'] ?? none),
-      must: { kind: 'at most', ratio: 0.7 },
-      aim: { kind: 'at most', ratio: 0.4 },
+      must: noWorse,
     },
     { work: '  all deleted', unit: 's', ...(figures['goneSeconds'] ?? none) },
   ];
@@ -83,21 +83,16 @@ const allIdleFigures = [
   { figure: 'wakeups', label: 'wakeups', unit: '1/s' },
 ] as const;
 
-export async function compareIdle(
-  comparison: Comparison,
-  flags: readonly string[],
-  ratios: Partial<Record<IdleFigure, number>>,
-): Promise<readonly Row[]> {
+export async function compareIdle(comparison: Comparison, flags: readonly string[]): Promise<readonly Row[]> {
   const { ours, theirs } = await onRestarted(
     comparison,
     flags,
     async (each) => await measureIdle(each, comparison.idleSeconds),
   );
   return allIdleFigures.flatMap(({ figure, label, unit }) => {
-    const ratio = ratios[figure];
     const total = {
       work: `idle ${flags.join(' ') || 'cluster'}: ${label}, vs. ${comparison.commit}`,
-      ...(ratio !== undefined && { must: { kind: 'at most', ratio } as const }),
+      must: noWorse,
     };
     return ours.map((cost, i) => ({
       ...(i === 0 ? total : { work: `  ${cost.name}` }),
@@ -111,19 +106,19 @@ export async function compareIdle(
 export async function compareFailovers(comparison: Comparison): Promise<readonly Row[]> {
   const { commit, kills } = comparison;
   const { ours, theirs } = await onRestarted(comparison, [], async (each) => await measureFailover(each, kills));
-  // An election has a random delay, so medians of ten differ by a quarter between runs.
   const faults = [
-    { fault: 'killed', label: 'killed under writes', ratio: 1.25 },
-    { fault: 'paused', label: 'paused under writes', ratio: 1.25 },
-    { fault: 'pausedWhileIdle', label: 'paused while idle', ratio: 2 },
+    { fault: 'killed', label: 'killed under writes' },
+    { fault: 'paused', label: 'paused under writes' },
+    { fault: 'pausedWhileIdle', label: 'paused while idle' },
   ] as const;
-  return faults.flatMap(({ fault, label, ratio }): Row[] => [
+  return faults.flatMap(({ fault, label }): Row[] => [
     {
       work: `write outage, store leader ${label}, median of ${kills}, vs. ${commit}`,
       unit: 'ms',
       ours: median(ours[fault]),
       theirs: median(theirs[fault]),
-      must: { kind: 'at most', ratio },
+      // An election has a random delay, so medians of ten differ by a quarter between runs.
+      must: { kind: 'at most', ratio: 1.25 },
     },
     { work: '  longest', unit: 'ms', ours: Math.max(...ours[fault]), theirs: Math.max(...theirs[fault]) },
   ]);

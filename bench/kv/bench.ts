@@ -3,7 +3,6 @@ import { ensureWrk } from '../../scripts/programs.ts';
 import type { Bench } from '../bench.ts';
 import { compactShape, measureSecrets } from '../cluster/secrets.ts';
 import { print } from '../machine.ts';
-import { measureAgainstCommit } from './against-commit.ts';
 import { measureFailover } from './failover.ts';
 import { loads, type Effort } from './loads.ts';
 import { measureMemory } from './memory.ts';
@@ -15,33 +14,28 @@ import { startStoreCluster } from './store-cluster.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 18_200;
-/** The last release that kept all values in memory. */
-const RELEASE = '0.2.0';
 
 const full: Effort = { seconds: 5, rounds: 3, watchPuts: 1000, memoryPuts: 1_000_000, kills: 20 };
 const quick: Effort = { seconds: 2, rounds: 1, watchPuts: 200, memoryPuts: 100_000, kills: 3 };
 export const efforts = { full, quick };
 
 /** The measurements that start their own members. */
-const own: Readonly<Record<string, (effort: Effort, commit: string) => Promise<readonly Row[]>>> = {
+const own: Readonly<Record<string, (effort: Effort) => Promise<readonly Row[]>>> = {
   memory: measureMemory,
   disk: measureDiskUse,
   written: measureWriteAmplification,
   'slow-snapshot': measureSlowSnapshot,
   restart: measureRestart,
   failover: measureFailover,
-  'commit-puts': async (effort, commit) => await measureAgainstCommit('grpc-perf', effort, commit),
-  'commit-reads': async (effort, commit) => await measureAgainstCommit('range-large', effort, commit),
   secrets: async () => await measureSecrets({ root, portBase: PORT_BASE }, [compactShape]),
 };
 const names: readonly string[] = [...Object.keys(loads), ...Object.keys(own)];
 
-const usage = `usage: npm run bench -- kv [--quick] [--only NAME[,NAME…]] [--commit COMMIT]
+const usage = `usage: npm run bench -- kv [--quick] [--only NAME[,NAME…]]
 
 Compares kv-raft with etcd under the same load. disk, written, slow-snapshot and secrets need root.
 NAME: ${names.join(', ')}
 --quick: fewer and shorter rounds; the figures vary more.
---commit: the commit that commit-puts and commit-reads are compared with; default: ${RELEASE}.
 `;
 
 async function measureLoads(effort: Effort, wanted: (name: string) => boolean, rows: RowSink): Promise<void> {
@@ -61,16 +55,15 @@ async function measureLoads(effort: Effort, wanted: (name: string) => boolean, r
 export const kvBench: Bench = {
   names,
   usage,
-  sides: { ours: 'kv-raft', theirs: 'etcd or commit' },
-  takesCommit: true,
-  async measure({ quick: isQuick, only, commit = RELEASE }, rows) {
+  sides: { ours: 'kv-raft', theirs: 'etcd' },
+  async measure({ quick: isQuick, only }, rows) {
     await ensureWrk();
     const effort = isQuick ? quick : full;
     await measureLoads(effort, (name) => only.includes(name), rows);
     for (const [name, measure] of Object.entries(own)) {
       if (!only.includes(name)) continue;
       print(`measuring ${name}`);
-      rows.push(...(await measure(effort, commit)));
+      rows.push(...(await measure(effort)));
     }
   },
 };
