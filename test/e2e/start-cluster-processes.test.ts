@@ -61,6 +61,9 @@ await t.test(
     t.equal((await cluster.get('Pod/a')).status.phase, 'Pending');
     await cluster.recoverNode('node-1');
     t.equal((await running).spec.nodeName, 'node-1');
+    await cluster.failPod('Pod/a', { exitCode: 3 });
+    const restarted = await cluster.waitFor('Pod/a', ({ status }) => status.containerStatuses[0].restartCount === 1);
+    t.equal(restarted.status.containerStatuses[0].lastState.terminated.exitCode, 3);
 
     const kubeconfig = join(t.testdir(), 'kubeconfig');
     await writeFile(kubeconfig, await cluster.kubeconfigFor({ user: 'ada' }));

@@ -1,5 +1,5 @@
 /**
- * Changes of Kubernetes 1.37, and differences that docs/reference/compatibility.md lists. Each `line` matches
+ * Changes of Kubernetes 1.37, and differences that the compatibility page or the API server's README lists. Each `line` matches
  * `DOCUMENT @ PLACE: naru VALUE, upstream VALUE`.
  */
 export const knownDocumentDifferences: readonly { readonly reason: string; readonly line: RegExp }[] = [

@@ -3,7 +3,7 @@ interface KnownFinding {
   readonly finding: RegExp;
 }
 
-/** Changes of later versions, and differences that docs/reference/compatibility.md lists. */
+/** Changes of later versions, and differences that the compatibility page or the API server's README lists. */
 export const knownFindings: readonly KnownFinding[] = [
   {
     reason: 'Since 1.37, a HorizontalPodAutoscaler has a generation.',
