@@ -839,15 +839,23 @@ await conforms('GRPCExactMethodMatching', async (s) => {
   );
 });
 
-await conforms('GRPCRouteHeaderMatching', async (s) => {
-  await s.serve(headerRules('grpc-a', 'grpc-b'), grpcRoutes);
-  await s.calls(headerOutcomes('UNIMPLEMENTED'));
-});
+await conforms(
+  'GRPCRouteHeaderMatching',
+  async (s) => {
+    await s.serve(headerRules('grpc-a', 'grpc-b'), grpcRoutes);
+    await s.calls(headerOutcomes('UNIMPLEMENTED'));
+  },
+  slow,
+);
 
-await conforms('GRPCRouteListenerHostnameMatching', async (s) => {
-  await listenerHostnames(s, grpcRoutes, 'grpc-');
-  await s.calls(hosts({ ...byListener, 'blog.test': 'UNIMPLEMENTED', 'no.test': 'UNIMPLEMENTED' }));
-});
+await conforms(
+  'GRPCRouteListenerHostnameMatching',
+  async (s) => {
+    await listenerHostnames(s, grpcRoutes, 'grpc-');
+    await s.calls(hosts({ ...byListener, 'blog.test': 'UNIMPLEMENTED', 'no.test': 'UNIMPLEMENTED' }));
+  },
+  slow,
+);
 
 await conforms(
   'GRPCRouteWeight',

@@ -77,7 +77,7 @@ await t.test('watches that keep reading get a burst of many times the limit', sl
   t.strictSame(await Promise.all(reads), [8, 8, 8, 8]);
 });
 
-await t.test('a stalled list is reset only when the versions that it alone holds exceed the limit', async (t) => {
+await t.test('a stalled list is reset only when the versions that it alone holds exceed the limit', slow, async (t) => {
   const names = Array.from({ length: 10 }, (_, i) => `list-${i}`);
   for (const name of names) await write(name);
   const [kept, reset] = [await api.stream('GET', MAPS), await api.stream('GET', MAPS)];
@@ -88,7 +88,7 @@ await t.test('a stalled list is reset only when the versions that it alone holds
   await t.rejects(text(reset), { code: 'ECONNRESET' });
 });
 
-await t.test('of the uploads that have stalled, the oldest are reset', async (t) => {
+await t.test('of the uploads that have stalled, the oldest are reset', slow, async (t) => {
   const outcomes = [];
   const uploads = [];
   for (let i = 0; i < 3; i++) {

@@ -116,7 +116,7 @@ await t.test('a node has an address for each allocatable pod, also beyond the po
   t.match((await list(endpointSlices)).at(-1), { endpoints: [{ addresses: ['127.192.32.1'] }] });
 });
 
-await t.test('Nodes that copy a pod CIDR get their own, so that no pods share an address', async (t) => {
+await t.test('Nodes that copy a pod CIDR get their own, so that no pods share an address', slow, async (t) => {
   const { cluster, client, create, list } = await startTimed(t);
   const ofGroup = { ...annotations, 'cluster-autoscaler.kwok.nodegroup/name': 'workers' };
   const template = { metadata: { annotations: ofGroup }, spec: { podCIDR: '10.244.2.0/24' } };

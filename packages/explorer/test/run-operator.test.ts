@@ -192,45 +192,53 @@ await t.test('an expired watch never shows the missed events', async (t) => {
   );
 });
 
-await t.test('after a restart, only a list with resourceVersion=0 is stale, and its watch catches up', async (t) => {
-  const driven = await drive(t);
-  const list = async (resourceVersion: string): ReturnType<typeof driven.client.list<ConfigMap>> =>
-    await driven.client.list(configMaps, { labelSelector: 'test', resourceVersion, limit: 500 });
-  await cluster.apply(configMap('old'));
-  const fault = await driven.operator.inject({ type: 'stale-list' });
-  await cluster.apply(configMap('new'));
-  await cluster.settle();
-  t.strictSame(namesOf((await list('0')).items), ['new', 'old']);
-  await driven.operator.restart();
-  t.strictSame(namesOf((await list('')).items), ['new', 'old']);
-  const { items, metadata } = await list('0');
-  t.strictSame(namesOf(items), ['old']);
-  t.equal(await fault.triggered(), 'restarted, and first listed an older state');
-  await fault.release();
-  for await (const event of driven.client.watch(configMaps, { resourceVersion: metadata.resourceVersion ?? '' })) {
-    t.match(event, { type: 'ADDED', object: { metadata: { name: 'new' } } });
-    break;
-  }
-  t.strictSame(namesOf((await list('0')).items), ['new', 'old']);
-});
+await t.test(
+  'after a restart, only a list with resourceVersion=0 is stale, and its watch catches up',
+  slow,
+  async (t) => {
+    const driven = await drive(t);
+    const list = async (resourceVersion: string): ReturnType<typeof driven.client.list<ConfigMap>> =>
+      await driven.client.list(configMaps, { labelSelector: 'test', resourceVersion, limit: 500 });
+    await cluster.apply(configMap('old'));
+    const fault = await driven.operator.inject({ type: 'stale-list' });
+    await cluster.apply(configMap('new'));
+    await cluster.settle();
+    t.strictSame(namesOf((await list('0')).items), ['new', 'old']);
+    await driven.operator.restart();
+    t.strictSame(namesOf((await list('')).items), ['new', 'old']);
+    const { items, metadata } = await list('0');
+    t.strictSame(namesOf(items), ['old']);
+    t.equal(await fault.triggered(), 'restarted, and first listed an older state');
+    await fault.release();
+    for await (const event of driven.client.watch(configMaps, { resourceVersion: metadata.resourceVersion ?? '' })) {
+      t.match(event, { type: 'ADDED', object: { metadata: { name: 'new' } } });
+      break;
+    }
+    t.strictSame(namesOf((await list('0')).items), ['new', 'old']);
+  },
+);
 
-await t.test('after a restart, a streaming list fails once, and the list that replaces it is stale', async (t) => {
-  const driven = await drive(t);
-  const selection = { labelSelector: 'test' };
-  const firstStreamed = async (): Promise<string | undefined> => {
-    const events = driven.client.watch(configMaps, { ...selection, resourceVersion: '', sendInitialEvents: true });
-    for await (const { object } of events) return object.metadata.name;
-    return undefined;
-  };
-  const fault = await driven.operator.inject({ type: 'stale-list' });
-  await cluster.apply(configMap('new'));
-  t.equal(await firstStreamed(), 'new');
-  await driven.operator.restart();
-  await t.rejects(firstStreamed(), { code: 500 });
-  t.equal(await firstStreamed(), 'new', 'a client without a fallback gets the current state');
-  t.strictSame((await driven.client.list(configMaps, { ...selection, resourceVersion: '0' })).items, []);
-  t.equal(await fault.triggered(), 'restarted, and first listed an older state');
-});
+await t.test(
+  'after a restart, a streaming list fails once, and the list that replaces it is stale',
+  slow,
+  async (t) => {
+    const driven = await drive(t);
+    const selection = { labelSelector: 'test' };
+    const firstStreamed = async (): Promise<string | undefined> => {
+      const events = driven.client.watch(configMaps, { ...selection, resourceVersion: '', sendInitialEvents: true });
+      for await (const { object } of events) return object.metadata.name;
+      return undefined;
+    };
+    const fault = await driven.operator.inject({ type: 'stale-list' });
+    await cluster.apply(configMap('new'));
+    t.equal(await firstStreamed(), 'new');
+    await driven.operator.restart();
+    await t.rejects(firstStreamed(), { code: 500 });
+    t.equal(await firstStreamed(), 'new', 'a client without a fallback gets the current state');
+    t.strictSame((await driven.client.list(configMaps, { ...selection, resourceVersion: '0' })).items, []);
+    t.equal(await fault.triggered(), 'restarted, and first listed an older state');
+  },
+);
 
 await t.test('protobuf writes and watch events trigger faults, and the 410 is protobuf too', slow, async (t) => {
   const { operator, access } = await drive(t);
@@ -278,7 +286,7 @@ async function watchSocket({ access }: Driven, query: string): Promise<() => Pro
   };
 }
 
-await t.test('a watch over WebSocket lags, expires, and ends with a restart', async (t) => {
+await t.test('a watch over WebSocket lags, expires, and ends with a restart', slow, async (t) => {
   const driven = await drive(t);
   const { operator } = driven;
   const next = await watchSocket(driven, '');

@@ -1,3 +1,4 @@
+import { slow } from '@naru/testkit/scale';
 import type { Test } from '@naru/testkit/tap';
 import { ApiFixture, startStore, type Store } from '../api-fixture.ts';
 import { fuzzObjects, type ObjectFuzzReport } from './object-fuzz.ts';
@@ -31,6 +32,7 @@ const ACCEPTED_SHARE_MIN = 0.5;
 export async function testRandomObjects(t: Test, seed: number, runs: number): Promise<void> {
   await t.test(
     `random objects of every kind are rejected with a reason or written consistently (seed ${seed})`,
+    slow,
     async (t) => {
       t.comment(`npm run fuzz -- --objects --count ${runs} --seed ${seed}`);
       const { failures, sent, accepted } = await fuzzObjectsAlone({ seed, runs });
