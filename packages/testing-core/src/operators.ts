@@ -232,10 +232,7 @@ export interface ExploreFailure {
 }
 
 export interface ExploreReport {
-  /**
-   * Whether nothing failed, the operator reacted to the scenario, and at least one fault happened or the shard is empty. It says
-   * nothing about `notReached`.
-   */
+  /** Whether nothing failed, and at least one fault happened or the shard is empty. It says nothing about `notReached`. */
   readonly ok: boolean;
   /** The whole report as text. */
   readonly summary: string;

@@ -224,7 +224,6 @@ export async function explore(
   };
   if (onProgress === undefined) print(describeTotals(results).join('\n'));
   const ok =
-    !missedScenario &&
     results.failures.length + unequalSteps.length === 0 &&
     (results.trials > 0 || trials.every(({ priority }) => priority === 'merged'));
   return { ok, summary: summaryOf(results), ...results };

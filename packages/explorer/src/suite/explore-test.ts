@@ -236,6 +236,6 @@ export async function exploreTest(
     ),
   );
   if (report.failures.length + report.unequalSteps.length > 0) return { status: 'failed', exploration };
-  if (ok) return { status: 'passed', exploration };
+  if (ok && !report.missedScenario) return { status: 'passed', exploration };
   return { status: 'error', message: report.missedScenario ? MISSED_SCENARIO : 'no fault was triggered', exploration };
 }

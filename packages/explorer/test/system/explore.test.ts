@@ -169,7 +169,7 @@ await t.test('events alone do not show that the operator has noticed the scenari
     };
   };
   const scenario = async (): Promise<unknown> => await cluster.apply(db);
-  t.match(await explore(correct, { operator, scenario, budget: { trials: 1 } }), { ok: false, missedScenario: true });
+  t.match(await explore(correct, { operator, scenario, budget: { trials: 1 } }), { missedScenario: true });
 });
 
 await t.test("a trial's sleep ends when the objects match, unless the scenario needs its time", async (t) => {
