@@ -81,6 +81,10 @@ for (const [output, expected] of [
   });
 
 await t.test('container nodes need nft, which enforces NetworkPolicies', async (t) => {
+  // For another user, naru also searches root's directories, where this machine may have nft.
+  const { getuid } = process;
+  t.teardown(() => void Object.assign(process, { getuid }));
+  process.getuid = () => 0;
   t.match(missingAsRoot({ PATH: t.testdir() }).join('\n'), /missing .*\bnft\b.* nftables\b/u);
 });
 
