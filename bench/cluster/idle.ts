@@ -24,7 +24,7 @@ interface IdleCost {
   readonly wakeups: number;
 }
 
-export type IdleFigure = Exclude<keyof IdleCost, 'name'>;
+type IdleFigure = Exclude<keyof IdleCost, 'name'>;
 
 export const idleFigures = [
   { figure: 'cpu', label: 'CPU', unit: '% of a core' },
