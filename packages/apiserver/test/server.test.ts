@@ -152,12 +152,17 @@ await t.test('a single server serves discovery, reviews and special resources', 
   });
 
   await t.test("ComponentStatuses report the control plane's health", async (t) => {
-    const list = await api.request('GET', '/api/v1/componentstatuses');
+    // The controller manager runs without leader election, and the scheduler has released its Lease.
+    const lease = { metadata: { name: 'kube-scheduler' }, spec: {} };
+    await api.request('POST', '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases', { body: lease });
+    const list = await eventually(async () => {
+      const answer = await api.request('GET', '/api/v1/componentstatuses');
+      return JSON.stringify(answer.body).includes('scheduler') && answer;
+    });
     t.match(list.body, {
       kind: 'ComponentStatusList',
       items: [
-        { metadata: { name: 'controller-manager' }, conditions: [{ type: 'Healthy', status: 'False' }] },
-        { metadata: { name: 'scheduler' } },
+        { metadata: { name: 'scheduler' }, conditions: [{ type: 'Healthy', status: 'False' }] },
         { metadata: { name: 'etcd-0' }, conditions: [{ type: 'Healthy', status: 'True', message: 'ok' }] },
       ],
     });
@@ -168,7 +173,6 @@ await t.test('a single server serves discovery, reviews and special resources', 
       headers: { accept: 'application/json;as=Table;g=meta.k8s.io;v=v1' },
     });
     t.match(table.body['rows'], [
-      { cells: ['controller-manager', 'Unhealthy', /has no holder$/u, ''] },
       { cells: ['scheduler', 'Unhealthy', /has no holder$/u, ''] },
       { cells: ['etcd-0', 'Healthy', 'ok', ''] },
     ]);

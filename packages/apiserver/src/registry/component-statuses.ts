@@ -1,8 +1,9 @@
 /**
  * ComponentStatuses report the health of the control plane. Upstream probes fixed ports on localhost. Here the components may run
- * on any host, so the controller manager and scheduler count as healthy while their leader election Lease is held.
+ * on any host, so the controller manager and scheduler count as healthy while their leader election Lease is held. One that runs
+ * without leader election has no Lease, and is not listed.
  */
-import { componentStatuses, leases, type UnstructuredObject } from '@naru/api';
+import { componentStatuses, leases, type Lease, type UnstructuredObject } from '@naru/api';
 import { startTimeout, type Clock } from '@naru/component';
 import type { EtcdClientOptions } from '@naru/etcd-client';
 import { EtcdClient } from '@naru/etcd-client';
@@ -30,7 +31,10 @@ export function createComponentStatuses(options: ComponentStatusesOptions): Virt
         .etcdServers()
         .map(async (url, i) => componentStatus(`etcd-${i}`, await problemOfMember(url, options)));
       return [
-        ...leaderElected.map((name) => componentStatus(name, problemOfLease(`kube-${name}`, options))),
+        ...leaderElected.flatMap((name) => {
+          const lease = options.store.get(leases, 'kube-system', `kube-${name}`);
+          return lease === undefined ? [] : componentStatus(name, problemOfLease(lease, options.clock));
+        }),
         ...(await Promise.all(members)),
       ];
     },
@@ -45,8 +49,7 @@ function componentStatus(name: string, problem: string | undefined): Unstructure
   return { apiVersion: 'v1', kind: 'ComponentStatus', metadata: { name }, conditions: [condition] };
 }
 
-function problemOfLease(name: string, { store, clock }: ComponentStatusesOptions): string | undefined {
-  const spec = store.get(leases, 'kube-system', name)?.spec;
+function problemOfLease({ metadata: { name }, spec }: Lease, clock: Clock): string | undefined {
   if ((spec?.holderIdentity ?? '') === '') return `the Lease kube-system/${name} has no holder`;
   const renewedMs = Date.parse(spec?.renewTime ?? '');
   const isHeld = clock.now() <= renewedMs + (spec?.leaseDurationSeconds ?? 0) * 1000;
