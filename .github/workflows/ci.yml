@@ -48,7 +48,6 @@ jobs:
       # As a contributor runs it: at the small scale, and without root.
       - run: CI=false npm test
 
-  # test/conformance is left out: it needs upstream's test program and images, which this repository does not build.
   long:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     strategy:

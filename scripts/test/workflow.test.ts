@@ -11,7 +11,7 @@ interface Workflow {
   };
 }
 
-await t.test('the jobs of the hosted workflow run every test file but the conformance tests', async (t) => {
+await t.test('the jobs of the hosted workflow run every test file', async (t) => {
   const file = join(import.meta.dirname, '..', '..', '.github', 'workflows', 'ci.yml');
   const { test, long } = (parse(readFileSync(file, 'utf8')) as Workflow).jobs;
   const commandLines = [
@@ -25,6 +25,6 @@ await t.test('the jobs of the hosted workflow run every test file but the confor
   });
   t.same(
     [...new Set(selected)].toSorted(),
-    allTestFiles().flatMap(({ path, area }) => (area === 'conformance' ? [] : path)),
+    allTestFiles().map(({ path }) => path),
   );
 });

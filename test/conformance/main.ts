@@ -1,4 +1,4 @@
-// `npm run test:conformance`: the conformance tests of an e2e.test of any version, or else this directory's part of the long suite.
+// `npm run test:conformance`: the conformance tests of an e2e.test of any version, or else the recorded lists.
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -11,7 +11,7 @@ import { E2eProgram, isParallel, type Outcome } from './e2e-program.ts';
 const root = join(import.meta.dirname, '..', '..');
 const usage = `Usage: npm run test:conformance -- [--e2e-test FILE] [--focus REGEXP] [--parallel N] [-- FLAG...]
 
-  --e2e-test FILE  Kubernetes' test binary. Without it, the recorded lists of 1.20 run, as in the long suite.
+  --e2e-test FILE  Kubernetes' test binary. Without it, the recorded lists of 1.20 run.
   --focus REGEXP   Run only the conformance tests whose names match.
   --parallel N     With --e2e-test, how many tests run at a time, except for serial ones. (default 4)
   FLAG...          With --e2e-test, more flags for naru up, such as --registry-mirror.`;
@@ -67,7 +67,7 @@ async function main(): Promise<number> {
   }
   if (file === undefined) {
     if (parallel !== undefined || positionals.length > 0) throw new Error(`--e2e-test is missing\n${usage}`);
-    const args = [join(root, 'scripts', 'test.ts'), '--long', 'conformance'];
+    const args = [join(root, 'scripts', 'test.ts'), join(import.meta.dirname, 'recorded-lists.ts')];
     return spawnSync(process.execPath, args, { env: { ...process.env, FOCUS: focus }, stdio: 'inherit' }).status ?? 1;
   }
   if (!/^[1-9]\d?$/u.test(parallel ?? '4')) throw new Error('--parallel must be between 1 and 99');

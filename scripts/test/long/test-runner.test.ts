@@ -241,10 +241,10 @@ await t.test('the directory decides the suite and the process', async (t) => {
   t.throws(() => testFileAt('test/new/a.test.ts'), /belongs to no suite/u);
   const files = ['packages/api/test/ip.test.ts', 'packages/api/test/meta.test.ts'].map(testFileAt);
   t.strictSame(stagesOf(files), [[files]]);
-  const machines = ['cgroup-v2', 'reboot'].map((name) => testFileAt(`test/virtual-machine/${name}.test.ts`));
+  const machines = ['cgroup-v2', 'nfs', 'reboot'].map((name) => testFileAt(`test/virtual-machine/${name}.test.ts`));
   t.strictSame(
-    stagesOf(machines),
-    machines.map((each) => [[each]]),
-    'one virtual machine runs at a time',
+    stagesOf(machines).map((stage) => stage.length),
+    [1, 2],
+    "a virtual machine on the host's clock runs alone, and those that count instructions run together",
   );
 });
