@@ -39,7 +39,8 @@ async function senderOf(target: Target): Promise<() => Promise<string>> {
     case 'secret':
     case 'write': {
       const { server, tls } = await loadKubeconfig(target.kubeconfig, { context: target.context });
-      const agent = new Agent({ ...tls, keepAlive: true });
+      // A second idle connection could stay unused until a stopping API server closes it, and that races with the next request.
+      const agent = new Agent({ ...tls, keepAlive: true, maxFreeSockets: 1 });
       const options = { agent, method: 'POST', headers: { 'content-type': 'application/json' } };
       return async () => {
         const name = randomUUID();
