@@ -23,7 +23,7 @@ const WRITES_WAIT_MS = 1_000;
 const WRITE_PAUSE_MS = 20;
 const FAILED_WRITE_PAUSE_MS = 200;
 const RECORDED_WRITE_PAUSE_MS = 100;
-/** A disruption ends after this long without a failed or slow write. */
+/** A disruption ends after this long without a failed write or a new longest gap. On a busy host, every write may be slow. */
 const SETTLED_MS = 2_000;
 
 interface Observed {
@@ -76,6 +76,7 @@ export class StoreObserver implements AsyncDisposable {
         lookup,
         signal: stop.signal,
         onDisconnect: () => {
+          if (!observed.view.up) return;
           this.#longestGapMs = 0;
           this.#suspect(performance.now());
         },
@@ -83,7 +84,8 @@ export class StoreObserver implements AsyncDisposable {
           for (const listener of this.#listeners) listener.member(sample);
         },
       });
-      return { poller, view: { name: endpoint.name, up: true, leads: false, term: 0 } };
+      const observed: Observed = { poller, view: { name: endpoint.name, up: true, leads: false, term: 0 } };
+      return observed;
     };
     this.#members = storeMembersOf(endpoints).map(this.#observe);
   }
@@ -183,15 +185,17 @@ export class StoreObserver implements AsyncDisposable {
     const asked = performance.now();
     const isBusy = asked - this.#falseAlarmAt < FALSE_ALARM_MS;
     const slow = isBusy ? undefined : setTimeout(() => this.#suspect(asked), SLOW_ANSWER_MS);
-    const wasWhole = this.#isWhole;
-    const members = this.#members;
-    const views = await Promise.all(members.map(async (member) => await this.#ask(member)));
-    for (const [i, member] of members.entries()) member.view = views[i] ?? member.view;
+    const polls = this.#members.map((member) => ({ member, answer: this.#ask(member) }));
+    // The silence of a member that is already down is no sign of a new failure.
+    const expected = polls.filter(({ member }) => member.view.up);
+    const hasLostMember = (await Promise.all(expected.map(async ({ answer }) => await answer))).some(({ up }) => !up);
     clearTimeout(slow);
     const now = performance.now();
+    const views = await Promise.all(polls.map(async ({ answer }) => await answer));
+    for (const [i, { member }] of polls.entries()) member.view = views[i] ?? member.view;
     if (!this.#members.some(({ view }) => view.leads)) this.#suspect(asked);
-    else if (wasWhole && !this.#isWhole) this.#suspect(now);
-    else if (wasWhole && now - asked > SLOW_ANSWER_MS) this.#falseAlarmAt = now;
+    else if (hasLostMember) this.#suspect(performance.now());
+    else if (now - asked > SLOW_ANSWER_MS) this.#falseAlarmAt = now;
   }
 
   get #isWhole(): boolean {
@@ -264,8 +268,8 @@ export class StoreObserver implements AsyncDisposable {
       return this.#setWrites({ state: 'fail', longestGapMs: this.#longestGapMs, message });
     }
     const gapMs = now - disruption.lastSuccess;
+    if (gapMs > Math.max(this.#longestGapMs, SLOW_ANSWER_MS) && !this.#isWhole) disruption.disturbedAt = now;
     this.#longestGapMs = Math.max(this.#longestGapMs, gapMs);
-    if (gapMs > SLOW_ANSWER_MS && !this.#isWhole) disruption.disturbedAt = now;
     disruption.lastSuccess = now;
     this.#setWrites({ state: 'succeed', longestGapMs: this.#longestGapMs });
     if (now - disruption.disturbedAt >= SETTLED_MS) this.#endDisruption();

@@ -114,6 +114,8 @@ async function observe(
   const isWatched = !isNotifying(context.env) && !fstatSync(process.stdout.fd).isFile();
   const observer = cleanup.use(await StoreObserver.start(controlPlane, (view) => print(view), { isWatched }));
   cleanup.use(follower.subscribe(async (now) => await observer.setMembers(storeMembersOf(now))));
+  // The members may have changed since this function began, as they do right after a join.
+  await observer.setMembers(storeMembersOf(follower.controlPlane));
   const dashboard = await hostDashboard(controlPlane, {
     observer,
     probe,
