@@ -37,12 +37,13 @@ const sharedProcesses: readonly (readonly string[])[] = [
 ];
 
 /**
- * An emulator on the host's clock needs the host's cores for itself, and so does a failover between four machines. So does Compose: its containers share
- * one cgroup, to which the kernel gives as much CPU as to each detached process of another test's cluster. The client tour's Chromium
- * aborts its requests whenever another test changes the host's addresses. The comparison of workloads runs three control planes.
+ * An emulator on the host's clock needs the host's cores for itself, and so do three control-plane machines that restart. So does Compose:
+ * its containers share one cgroup, to which the kernel gives as much CPU as to each detached process of another test's cluster. The client
+ * tour's Chromium aborts its requests whenever another test changes the host's addresses. The comparison of workloads runs three control
+ * planes.
  */
 const EXCLUSIVE =
-  /^test\/(?:virtual-machine\/cgroup-v2|platforms\/(?:wine|arm64)|(?:containers|runtimes)\/compose|high-availability\/high-availability|interop\/(?:client-tour|workloads-differential))/u;
+  /^test\/(?:virtual-machine\/cgroup-v2|platforms\/(?:wine|arm64)|(?:containers|runtimes)\/compose|high-availability\/(?:agreement|high-availability|released-machines)|interop\/(?:client-tour|workloads-differential))/u;
 
 /** The system tests whose process nodes serve NodePorts on the host. Container nodes would compete for those ports. */
 const PROCESS_NODES = /^test\/(?:e2e\/|compat\/compat\.)/u;
