@@ -4,7 +4,10 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t, { type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
+import type { CommandContext } from '../../src/base/terminal.ts';
+import type { ControlPlane } from '../../src/machine/machine.ts';
 import { ensureClusterPki } from '../../src/pki/cluster-pki.ts';
+import { commonMethods } from '../../src/places/operations/common-methods.ts';
 import { StoreObserver } from '../../src/store/observer/store-observer.ts';
 
 const ANSWER_MS = 200;
@@ -17,10 +20,15 @@ async function serve(t: Test, listener: RequestListener): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-async function startObserver(t: Test, server: string, storeEndpoints: readonly string[]): Promise<StoreObserver> {
+/** @returns the directory of the certificates */
+async function createPki(t: Test, server: string): Promise<string> {
   const pki = t.testdir();
   await ensureClusterPki({ dir: pki, kubeconfigDir: pki, server, apiserverHosts: [], storeMembers: [], nodes: [] });
-  return await StoreObserver.start({ server, storeEndpoints, pki }, () => undefined);
+  return pki;
+}
+
+async function startObserver(t: Test, server: string, storeEndpoints: readonly string[]): Promise<StoreObserver> {
+  return await StoreObserver.start({ server, storeEndpoints, pki: await createPki(t, server) }, () => undefined);
 }
 
 await t.test('write probes stop for a store that is healthy but slow, and resume when it hangs', async (t) => {
@@ -60,4 +68,30 @@ await t.test('write probes stop while a member stays silent, even if writes are 
   await eventually(() => observer.view.writes?.state === 'succeed');
   await eventually(() => polls >= 3);
   t.match(observer.view, { members: [{ up: true }, { up: false }], writes: { state: 'succeed' } });
+});
+
+await t.test('naru watch follows members that join and leave', async (t) => {
+  const member = async (id: string): Promise<string> =>
+    await serve(t, (_, response) => response.end(JSON.stringify({ header: { member_id: id }, leader: '1' })));
+  const [server, follower] = [await member('1'), await member('2')];
+  const pki = await createPki(t, server);
+  let storeEndpoints = [server];
+  const lines: string[] = [];
+  const stop = new AbortController();
+  const access = {
+    controlPlane: async () => await Promise.resolve({ server, storeEndpoints, pki } as unknown as ControlPlane),
+    requireRunning: async () => await Promise.resolve(),
+  };
+  const context = { print: (line: string) => void lines.push(line), signal: stop.signal } as CommandContext;
+  const watching = commonMethods(access as Parameters<typeof commonMethods>[0], context).watch({ json: false });
+  t.teardown(() => stop.abort());
+  const shows = async (text: string) => await eventually(() => lines.at(-1)?.includes(text) === true);
+  await shows('1 of 1 members are up');
+  storeEndpoints = [server, follower];
+  await shows('2 of 2 members are up');
+  storeEndpoints = [server];
+  await shows('1 of 1 members are up');
+  stop.abort();
+  await watching;
+  t.notMatch(lines.join('\n'), /down/u);
 });

@@ -1,6 +1,6 @@
 /** The methods that local and Compose clusters share, because both are reached from this process. */
-import { once } from 'node:events';
 import { createLogger } from '@naru/component';
+import { pause } from '@naru/component/poll';
 import { takeFullBackup } from '../../backups/full-backup.ts';
 import { takePlainBackup } from '../../backups/plain-backup.ts';
 import { NotRunningError } from '../../base/errors.ts';
@@ -9,6 +9,7 @@ import type { ControlPlane } from '../../machine/machine.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { ensureClusterPki, keepRenewed } from '../../pki/cluster-pki.ts';
 import { hideFromGit } from '../../state/data-dir.ts';
+import { storeMembersOf } from '../../store/cluster-access.ts';
 import { StoreObserver } from '../../store/observer/store-observer.ts';
 import { printStore, type StoreView } from '../../store/observer/store-view.ts';
 import { printSize, type SnapshotOptions } from '../../store/take-backup.ts';
@@ -17,6 +18,9 @@ import type { Backend } from '../backend.ts';
 import { manageMembers } from './members.ts';
 import { printLeader } from '../../supervisor/status/store-state.ts';
 import { deleteToken, listTokens } from './tokens.ts';
+
+/** How often `naru watch` looks for members that have joined or left. */
+const MEMBERS_POLL_MS = 1000;
 
 interface ClusterAccess {
   readonly controlPlane: () => Promise<ControlPlane>;
@@ -51,8 +55,11 @@ export function commonMethods(
     async watch({ json }) {
       await requireRunning();
       const show = json ? (view: StoreView) => print(JSON.stringify(view)) : printStore(print);
-      await using _observer = await StoreObserver.start(await controlPlane(), show);
-      if (!signal.aborted) await once(signal, 'abort');
+      await using observer = await StoreObserver.start(await controlPlane(), show);
+      while (!signal.aborted) {
+        await observer.setMembers(storeMembersOf(await controlPlane()));
+        await pause(MEMBERS_POLL_MS, signal);
+      }
     },
     member: async (request) => await manageMembers(request, await controlPlane(), requireRunning, context),
     async backup({ isFull, hasVolumes, file, forEtcd }) {

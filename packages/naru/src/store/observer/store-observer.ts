@@ -168,13 +168,15 @@ export class StoreObserver implements AsyncDisposable {
   }
 
   async #follow(): Promise<void> {
+    let reported = JSON.stringify(this.view.members);
     while (!this.#stop.signal.aborted) {
       const calmMs = this.#isWatched || this.#listeners.size > 0 || !this.#isWhole ? CALM_POLL_MS : UNWATCHED_POLL_MS;
       await this.#pause(this.#disruption === undefined ? calmMs : DISTURBED_POLL_MS);
       if (this.#stop.signal.aborted) return;
-      const before = JSON.stringify(this.view.members);
       await this.#look();
-      if (JSON.stringify(this.view.members) === before) continue;
+      const members = JSON.stringify(this.view.members);
+      if (members === reported) continue;
+      reported = members;
       // A write that succeeded before this change says nothing about the store now.
       if (this.#writes?.state === 'succeed') this.#writes = undefined;
       this.#onChange(this.view);
