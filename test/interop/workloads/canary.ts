@@ -15,7 +15,7 @@ const options = { namespace: 'default' };
 export class Canary implements AsyncDisposable {
   readonly #client: RestClient;
   #changedAt: number | undefined;
-  #behindAt = 0;
+  #behindMs = 0;
   #isStopped = false;
   #running: Promise<void> | undefined;
 
@@ -39,10 +39,10 @@ export class Canary implements AsyncDisposable {
     return canary;
   }
 
-  get behindAt(): number {
-    const nowMs = systemClock.now();
-    if (nowMs - (this.#changedAt ?? nowMs) > LATENCY_MS_MAX) this.#behindAt = nowMs;
-    return this.#behindAt;
+  /** The total duration of the changes that took too long, with the current one. */
+  get behindMs(): number {
+    const latencyMs = this.#changedAt === undefined ? 0 : systemClock.now() - this.#changedAt;
+    return this.#behindMs + (latencyMs > LATENCY_MS_MAX ? latencyMs : 0);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -61,7 +61,7 @@ export class Canary implements AsyncDisposable {
       await this.#client.patch(replicaSets, name, 'merge', { spec: { minReadySeconds: generation } }, options);
       do await systemClock.sleep(POLL_MS);
       while (!this.#isStopped && !(await this.#hasObserved(generation)));
-      this.#behindAt = this.behindAt;
+      this.#behindMs = this.behindMs;
       this.#changedAt = undefined;
       await systemClock.sleep(PERIOD_MS);
     }

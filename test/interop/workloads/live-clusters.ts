@@ -59,7 +59,7 @@ async function startLiveCluster(
   const time = {
     now: () => systemClock.now(),
     pass: async (ms: number) => await systemClock.sleep(ms),
-    behindAt: () => canary.behindAt,
+    behindMs: () => canary.behindMs,
   };
   return stack.use(await WatchedCluster.connect(api, time));
 }

@@ -26,8 +26,8 @@ const scriptOf = ({ metadata }: KubeObject): string => metadata.namespace ?? met
 export interface ClusterTime {
   now(): number;
   pass(ms: number): Promise<void>;
-  /** The last time at which the control plane was behind with its work. Until then, its silence meant nothing. */
-  behindAt?(): number;
+  /** For how long in total the control plane has been behind with its work. Its silence during that time means nothing. */
+  behindMs?(): number;
 }
 
 /** A cluster that many scripts share, with a cache of their objects. */
@@ -63,11 +63,16 @@ export class WatchedCluster implements AsyncDisposable {
 
   /** Counts as a change of the script's objects. */
   touch(namespace: string): void {
-    this.#changedAt.set(namespace, this.time.now());
+    this.#changedAt.set(namespace, this.#responsiveMs());
   }
 
   quietMs(namespace: string): number {
-    return this.time.now() - Math.max(this.#changedAt.get(namespace) ?? 0, this.time.behindAt?.() ?? 0);
+    return this.#responsiveMs() - (this.#changedAt.get(namespace) ?? 0);
+  }
+
+  /** A clock that stands still while the control plane is behind. A busy machine thus delays a quiet period, but does not restart it. */
+  #responsiveMs(): number {
+    return this.time.now() - (this.time.behindMs?.() ?? 0);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
