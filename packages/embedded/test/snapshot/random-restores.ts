@@ -1,5 +1,5 @@
 import type { Test } from '@naru/testkit/tap';
-import { isStatusError, type Stored } from '@naru/api';
+import { isBeingDeleted, isStatusError, pods, type Pod, type Stored } from '@naru/api';
 import { SeededRandom } from '@naru/testkit';
 import type { EmbeddedSnapshot } from '../../src/index.ts';
 import {
@@ -89,6 +89,20 @@ async function randomChange(fixture: SnapshotFixture, random: SeededRandom): Pro
 }
 
 /**
+ * As upstream, the pod garbage collector runs when it starts, and so in a restore. It fails the unscheduled pods that a finalizer
+ * keeps. Its next periodic run never comes while time stands still, so this does the same before the snapshot.
+ */
+async function failUnscheduledPods(fixture: SnapshotFixture): Promise<void> {
+  await fixture.cluster.settle();
+  const patch = { status: { phase: 'Failed' } };
+  for (const pod of await fixture.list<Stored<Pod>>('Pod', '')) {
+    const { name, namespace = '' } = pod.metadata;
+    if (isBeingDeleted(pod) && pod.spec?.nodeName === undefined)
+      await fixture.client.patch(pods, name, 'merge', patch, { namespace, subresource: 'status' });
+  }
+}
+
+/**
  * As upstream, quota admission charges a create before the store can refuse it, and the charge stays until the controller recounts.
  * A restore always recounts, so a snapshot is comparable only if its usage is exact too. A change of the spec triggers a recount.
  */
@@ -129,6 +143,7 @@ export async function checkRandomRestores(t: Test, { seed, rounds }: { seed: num
   await cluster.advance('45s');
   for (let round = 0; round < rounds; round++) {
     await change();
+    await failUnscheduledPods(fixture);
     await recountQuotas(fixture, round);
     await endBackoffs(fixture, round);
     taken.push({ snapshot: await cluster.snapshot(), dump: await fixture.dump() });
