@@ -10,7 +10,7 @@ import { shortScripts } from './workloads/short-scripts.ts';
 import { shrink } from './workloads/shrink.ts';
 
 const SEEDS = 200;
-/** A script mostly waits, so many run at once. More would saturate two slow cores, on which the clusters then never settle. */
+/** A script mostly waits, so many run at once. If they overload the machine, the clusters do not settle. */
 const CONCURRENCY = 32;
 /** Shrinking takes minutes, and failures often share their cause. */
 const SHRUNK_MAX = 3;
