@@ -113,6 +113,7 @@ export class Proxier {
   #addresses: readonly Address[] | undefined;
   #cancelResync: Cancel | undefined;
   #due: NodeJS.Immediate | undefined;
+  #hasApplied = false;
   #stopped = false;
 
   constructor(options: ProxierOptions) {
@@ -127,6 +128,11 @@ export class Proxier {
     return [this.#services, this.#slices, this.#nodes, this.#options.ownAddresses].every(
       (each) => each?.hasSynced ?? true,
     );
+  }
+
+  /** Whether the first sync is in effect. Until then, the kube-proxy that this one replaces must keep serving. */
+  get hasApplied(): boolean {
+    return this.#hasApplied;
   }
 
   /** Whether load balancers should send traffic to this node. A host without a Node object is eligible. */
@@ -209,6 +215,7 @@ export class Proxier {
     if (this.#stopped) return;
     health.sync(changes, addresses);
     announcer?.sync(changes);
+    this.#hasApplied = true;
     metrics.syncDuration.observe((clock.monotonic() - startMs) / 1000);
     metrics.syncTimestamp.set(clock.now() / 1000);
     for (const triggeredMs of triggered)

@@ -259,7 +259,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
       readyChecks: {
         'informer-sync': synced,
         'rule-sync': () => {
-          if (!proxyHealth.isReady) throw new Error('the rules are not up to date');
+          if (!proxier.hasApplied || !proxyHealth.isReady) throw new Error('the rules are not up to date');
         },
       },
     });

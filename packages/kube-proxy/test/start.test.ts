@@ -1,9 +1,10 @@
 import { parseFlags } from '@naru/component';
-import { FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
+import { eventually, FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start } from '../src/index.ts';
+import { UserspaceProxier } from '../src/userspace/userspace-proxier.ts';
 
 const api = new FakeApiServer();
 t.teardown(async () => await api[Symbol.asyncDispose]());
@@ -26,9 +27,14 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
   t.equal(clock.pending, 0);
 });
 
-await t.test('/readyz passes once the informers have synced', async (t) => {
+await t.test('/readyz passes only once the first sync is in effect', async (t) => {
+  const applied = Promise.withResolvers<undefined>();
+  const syncs = t.capture(UserspaceProxier.prototype, 'sync', async () => await applied.promise);
   const healthz = { host: '127.0.0.1', port: await freePort() };
+  const status = async (): Promise<number> => (await fetch(`http://127.0.0.1:${healthz.port}/readyz`)).status;
   await using _running = await start({ ...options, healthz }, testEnvironment());
-  await settle();
-  t.equal((await fetch(`http://127.0.0.1:${healthz.port}/readyz`)).status, 200);
+  await eventually(() => syncs.calls.length > 0);
+  t.equal(await status(), 500);
+  applied.resolve(undefined);
+  t.equal(await status(), 200);
 });

@@ -35,8 +35,6 @@ interface Listener {
   readonly owner: string;
   plan: ListenerPlan;
   socket: ServiceSocket | undefined;
-  /** Settles with the last bind. */
-  binding?: Promise<void>;
   failures: number;
   cancelRetry: Cancel | undefined;
 }
@@ -53,6 +51,8 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
   readonly #draining = new Set<ServiceSocket>();
   /** The inherited NodePorts that have been bound. Only the first listener on a port inherits it. */
   readonly #takenOver = new Set<string>();
+  /** Resolves once every bind that has started has succeeded or failed. */
+  #binds = Promise.resolve();
   #stopped = false;
 
   constructor(options: UserspaceProxierOptions) {
@@ -71,17 +71,20 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
       ({ socket, cancelRetry, plan }) => socket === undefined && cancelRetry === undefined && plan.backends.length > 0,
     );
     for (const listener of waiting) this.#open(listener);
-    for (const { binding } of waiting) await binding;
+    await this.#binds;
   }
 
-  sync(changes: ReadonlyMap<string, readonly ServicePortPlan[]>, nodePortAddresses: readonly string[]): Promise<void> {
+  async sync(
+    changes: ReadonlyMap<string, readonly ServicePortPlan[]>,
+    nodePortAddresses: readonly string[],
+  ): Promise<void> {
     for (const [service, ports] of changes)
       try {
         this.apply(service, planListeners(ports, nodePortAddresses));
       } catch (error) {
         this.#options.onRejected(service, error);
       }
-    return Promise.resolve();
+    await this.#binds;
   }
 
   /** Replaces the listeners of the Service `owner`; an empty list removes them. Backend changes take effect immediately. */
@@ -160,7 +163,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
         this.#retry(listener, this.#failed(listener, error));
       },
     );
-    listener.binding = bound.then(this.#options.onBind);
+    this.#binds = Promise.all([this.#binds, bound]).then(this.#options.onBind);
   }
 
   /** Whether traffic to `backend` would come back to the listener `to`, and use up the sockets that all Services share. */
