@@ -124,7 +124,8 @@ await t.test('an address that the host does not have is refused with the flag th
 await t.test('a suggested command can be pasted', async (t) => {
   for (const path of ['/a/b', '/my projects', "/it's", '/$HOME/`x`/*/"\\', '/~a\nb'])
     t.equal(execFileSync('sh', ['-c', `printf %s ${pathWord(path, 'linux')}`], { encoding: 'utf8' }), path);
-  t.equal(pathWord(String.raw`C:\it's here`, 'win32'), String.raw`'C:\it''s here'`);
+  t.equal(pathWord(String.raw`C:\it's here`, 'win32'), String.raw`"C:\it's here"`);
+  t.equal(pathWord(String.raw`C:\it's $here`, 'win32'), String.raw`'C:\it''s $here'`);
   t.equal(
     completeCommands('`naru down`, `naru logs a`, `naru join`, `naru reset --data-dir DIR`', (each) => `x ${each} -d`),
     '`x down -d`, `x logs a -d`, `naru join`, `naru reset --data-dir DIR`',

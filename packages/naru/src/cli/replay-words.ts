@@ -11,9 +11,6 @@ export function encodeReplay(fault: object, platform = process.platform): string
 export const decodeReplay = (text: string): unknown =>
   JSON.parse(text.includes('"') ? text : text.replaceAll("'", '"'));
 
-export function replayWord(word: string, platform = process.platform): string {
-  const quoted = pathWord(word, platform);
-  if (platform !== 'win32' || /["$`]/u.test(word)) return quoted;
-  // Both shells take double quotes. PowerShell does not pass a bare -- to a shim.
-  return quoted === word && word !== '--' ? word : `"${word}"`;
-}
+/** PowerShell does not pass a bare -- to a shim. */
+export const replayWord = (word: string, platform = process.platform): string =>
+  platform === 'win32' && word === '--' ? '"--"' : pathWord(word, platform);
