@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { cp, lchown, readdir } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '@naru/testkit';
 
@@ -15,10 +15,9 @@ export async function cloneInto(home: string, owner: number | undefined): Promis
     cwd: root,
   });
   const files = stdout.split('\0').filter((file) => file !== '' && existsSync(join(root, file)));
-  for (const file of files) await cp(join(root, file), join(checkout, file));
-  if (owner !== undefined)
-    for (const file of ['', ...(await readdir(home, { recursive: true }))])
-      await lchown(join(home, file), owner, owner);
+  await mkdir(checkout, { recursive: true });
+  await runProgram('cp', ['--parents', '--no-dereference', '-t', checkout, ...files], { cwd: root });
+  if (owner !== undefined) await runProgram('chown', ['-hR', `${owner}:${owner}`, home]);
   // After the chown, which would change the owner of the originals through hard links.
   const copy = async (flags: string): Promise<unknown> =>
     await runProgram('cp', [flags, join(root, 'node_modules'), join(checkout, 'node_modules')], { timeoutMs: 300_000 });
