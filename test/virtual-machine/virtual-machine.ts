@@ -21,6 +21,7 @@ import { copyNode } from '../../scripts/node-copy.ts';
 const root = join(import.meta.dirname, '..', '..');
 /** For each boot. */
 const TIMEOUT_MS = 45 * 60_000;
+const PROGRESS_MS = 60_000;
 /** How much the tests extend their deadlines, because the CPU is emulated. */
 const SLOWNESS = 8;
 const MEMORY_MIB = 3000;
@@ -177,6 +178,8 @@ ${init}
     timeout: TIMEOUT_MS,
     killSignal: 'SIGKILL',
   });
+  // The runner ends a silent file, and a guest can take longer than that to start a cluster.
+  using _progress = setInterval(() => process.stdout.write('# the virtual machine is running\n'), PROGRESS_MS);
   const [consoleLines, testLines] = await Promise.all([
     follow(qemu.stdio[1] as Readable),
     follow(qemu.stdio[3] as Readable),
