@@ -34,7 +34,7 @@ const kubectl = async (args: string): Promise<string> => await cluster.kubectl(.
 
 async function ask(url: string, options: NonNullable<Parameters<typeof request>[1]> = {}): Promise<string> {
   // A new connection, so that the Service picks an endpoint again.
-  const answer = await request(url, { ...options, reset: true, headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS });
+  const answer = await request(url, { reset: true, headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS, ...options });
   const text = await answer.body.text();
   if (answer.statusCode >= 300) throw new Error(`${answer.statusCode}: ${text.slice(0, 500)}`);
   return text;
@@ -120,7 +120,9 @@ async function startBlog(): Promise<App> {
     admin_email: 'ada@ferry.example',
   });
   const headers = { 'content-type': 'application/x-www-form-urlencoded' };
-  await ask(`${url}/wp-admin/install.php?step=2`, { method: 'POST', headers, body: form.toString() });
+  // The installation creates the tables while the brokers start, and cannot be retried.
+  const timeouts = { headersTimeout: DEADLINE_MS, bodyTimeout: DEADLINE_MS };
+  await ask(`${url}/wp-admin/install.php?step=2`, { method: 'POST', headers, body: form.toString(), ...timeouts });
   const read = async (): Promise<readonly string[]> => {
     const titles: string[] = [];
     for (let before = -1; before < titles.length;) {
