@@ -10,8 +10,8 @@ import { shortScripts } from './workloads/short-scripts.ts';
 import { shrink } from './workloads/shrink.ts';
 
 const SEEDS = 200;
-/** A script mostly waits, so many run at once. If they overload the machine, the clusters do not settle. */
-const CONCURRENCY = 32;
+/** A script mostly waits, so up to this many run at once. */
+const CONCURRENCY = 80;
 /** Shrinking takes minutes, and failures often share their cause. */
 const SHRUNK_MAX = 3;
 

@@ -15,6 +15,9 @@ const controllers =
     .split(/\s+/u)
     .map((name) => `${name}-controller`);
 
+/** Scripts start one at a time, each after the control planes have kept up for this long. So a slower machine runs fewer at once. */
+const START_INTERVAL_MS = 1000;
+
 const managerFlags = [
   `--controllers=${controllers.join()}`,
   '--node-monitor-period=1s',
@@ -70,7 +73,16 @@ export async function startComparison(stack: AsyncDisposableStack): Promise<(scr
   const upstream = await startLiveCluster(stack, 'upstream');
   // In 1.34 this gate is alpha, and stalls a Parallel StatefulSet with a broken replica. So only the scripts that need it get it.
   const gated = await startLiveCluster(stack, 'upstream', ['MaxUnavailableStatefulSet']);
+  const behindMs = (): number => [ours, upstream, gated].reduce((sum, { time }) => sum + (time.behindMs?.() ?? 0), 0);
+  const untilResponsive = async (): Promise<void> => {
+    for (let before = -1; before !== behindMs();) {
+      before = behindMs();
+      await systemClock.sleep(START_INTERVAL_MS);
+    }
+  };
+  let admitted = Promise.resolve();
   return async (script) => {
+    await (admitted = admitted.then(untilResponsive));
     const needsGate =
       script.kind === 'StatefulSet' && JSON.stringify([script.spec, script.steps]).includes('maxUnavailable');
     return await compare(script, ours, needsGate ? gated : upstream);
