@@ -1,4 +1,4 @@
-import { ProcessCluster } from '@naru/testkit';
+import { ProcessCluster, type ClusterStart } from '@naru/testkit';
 import { ControlClient } from '../../packages/naru/src/supervisor/control/control-client.ts';
 import { compareSides, none, type Side } from '../compare.ts';
 import { checkoutOf } from '../../scripts/earlier-commit.ts';
@@ -44,11 +44,21 @@ export async function compareStarts({ root, commit, portBase, rounds }: Comparis
   ];
 }
 
+/** Measures a new cluster and stops it. Its disposal alone would not, since releases before 0.6.0 refuse `reset --volumes`. */
+async function onNewCluster<T>(start: ClusterStart, measure: (cluster: ProcessCluster) => Promise<T>): Promise<T> {
+  await using cluster = await ProcessCluster.start(start);
+  try {
+    return await measure(cluster);
+  } finally {
+    await cluster.naru('down');
+  }
+}
+
 export async function comparePods({ root, commit, portBase, rounds, pods }: Comparison): Promise<readonly Row[]> {
   const roots = { ours: root, theirs: await checkoutOf(commit) };
   const figures = await compareSides(rounds, async (side) => {
-    await using cluster = await ProcessCluster.start({ root: roots[side], portBase, flags: ['--runtime=hollow'] });
-    return { ...(await deployHollowPods(cluster, pods)) };
+    const start = { root: roots[side], portBase, flags: ['--runtime=hollow'] };
+    return { ...(await onNewCluster(start, async (cluster) => await deployHollowPods(cluster, pods))) };
   });
   return [
     {
@@ -67,12 +77,12 @@ async function onRestarted<T>(
   flags: readonly string[],
   measure: (cluster: ProcessCluster) => Promise<T>,
 ): Promise<Readonly<Record<Side, T>>> {
-  const run = async (checkout: string): Promise<T> => {
-    await using cluster = await ProcessCluster.start({ root: checkout, portBase, flags });
-    await cluster.naru('down');
-    await cluster.up(flags);
-    return await measure(cluster);
-  };
+  const run = async (checkout: string): Promise<T> =>
+    await onNewCluster({ root: checkout, portBase, flags }, async (cluster) => {
+      await cluster.naru('down');
+      await cluster.up(flags);
+      return await measure(cluster);
+    });
   const other = await checkoutOf(commit);
   return { ours: await run(root), theirs: await run(other) };
 }

@@ -52,7 +52,7 @@ type Ports = Partial<Disposable> & { readonly portBase: number };
 
 const RUNTIME_FLAG = /^--(?:runtime|host-node|container-runtime-endpoint)\b/u;
 
-interface ClusterStart {
+export interface ClusterStart {
   /** The checkout whose `naru` runs the cluster; default: this one. */
   readonly root?: string;
   /** Only for a data directory that already has a port base; by default a free one is reserved. */
