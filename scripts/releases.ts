@@ -19,6 +19,8 @@ export const releases = [
   { version: '0.4.0', commit: '718079e06912a65422ede973e027541fdbacaf6f', dataFormat: 6 },
   // Adds backups with volumes, host nodes, chosen volume directories and registry credentials.
   { version: '0.5.0', commit: '8476c674b147e07f5048a4094c1dcca0bf7df300', dataFormat: 7 },
+  // Adds backups in a restic repository, and notification settings.
+  { version: '0.6.0', commit: '3f561d803336530dd653a0a8e93e351657bec4d3', dataFormat: 8 },
 ] as const;
 
 export type Release = (typeof releases)[number];
